@@ -51,11 +51,30 @@ pub enum CertifyError {
     Context(#[from] ContextError),
 }
 
-/// Makes a context for the user of a token. What the first manager says is its cluster's root is believed only if the token's
-/// digest fits it; only to whom that root has signed for is the token shown.
+/// Creates a context for the user of a token, through the first manager that responds.
 pub async fn enrol(name: Name, hosts: Vec<String>, token: &str) -> Result<Context, CertifyError> {
     let token: ApiToken = token.parse()?;
-    let addr = hosts.first().map_or("", String::as_str);
+    let mut outcome = enrol_at(hosts.first().map_or("", String::as_str), &name, &hosts, &token).await;
+    for addr in hosts.iter().skip(1) {
+        if outcome.is_ok() {
+            break;
+        }
+        match enrol_at(addr, &name, &hosts, &token).await {
+            // An earlier rejection is the more useful error.
+            Err(CertifyError::Unreachable { .. }) => {}
+            other => outcome = other,
+        }
+    }
+    outcome
+}
+
+/// The token pins the root CA, and is sent only to a manager whose certificate that root has signed.
+async fn enrol_at(
+    addr: &str,
+    name: &Name,
+    hosts: &[String],
+    token: &ApiToken,
+) -> Result<Context, CertifyError> {
     let stranger = transport::channel_to_stranger(addr)?;
     let root_pem = within(addr, CaClient::new(stranger).get_root(GetRootRequest {})).await?.root_pem;
     if !token.is_for_root(&root_pem) {
@@ -69,7 +88,9 @@ pub async fn enrol(name: Name, hosts: Vec<String>, token: &str) -> Result<Contex
     let answer = within(addr, AccessClient::new(manager).certify(request)).await?;
     let root_pem = roots(answer.roots_pem, root_pem);
     let material = Material { cert_pem: answer.certificate_pem, key_pem: key.key_pem, root_pem };
-    Ok(Context::new(name, hosts, who(answer.user), material))
+    let mut context = Context::new(name.clone(), hosts.to_vec(), who(answer.user), material);
+    (context.managers, context.last_host) = (answer.manager_addrs, Some(addr.to_owned()));
+    Ok(context)
 }
 
 /// Renews the certificate of a context over a connection that it was used for.
@@ -79,7 +100,8 @@ pub async fn renew(context: &Context, channel: Channel, contexts: &Contexts) -> 
     let answer = within("of this cluster", AccessClient::new(channel).certify(request)).await?;
     let root_pem = roots(answer.roots_pem, context.material().root_pem);
     let material = Material { cert_pem: answer.certificate_pem, key_pem: key.key_pem, root_pem };
-    let renewed = Context::new(context.name.clone(), context.hosts.clone(), who(answer.user), material);
+    let mut renewed = Context::new(context.name.clone(), context.hosts.clone(), who(answer.user), material);
+    (renewed.managers, renewed.last_host) = (answer.manager_addrs, context.last_host.clone());
     Ok(contexts.save(&renewed)?)
 }
 

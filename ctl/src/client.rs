@@ -2,15 +2,15 @@
 
 use crate::{
     certify::{self, CertifyError},
-    connect::{ConnectError, Stream, open, open_as_user},
-    contexts::Contexts,
+    connect::{ConnectError, Stream, UserConnection, open, open_as_user},
+    contexts::{Context, Contexts},
     host::Host,
 };
 use hyper_util::rt::TokioIo;
 use proto::h2_coalesce::CoalescingStream;
 use proto::wire::{
-    InfoResponse, ListLocalNetworksRequest, Role, access_client::AccessClient, backups_client::BackupsClient,
-    builds_client::BuildsClient, cluster_images_client::ClusterImagesClient,
+    InfoResponse, ListLocalNetworksRequest, ListManagersRequest, Role, access_client::AccessClient,
+    backups_client::BackupsClient, builds_client::BuildsClient, cluster_images_client::ClusterImagesClient,
     containers_client::ContainersClient, control_client::ControlClient, ingress_client::IngressClient,
     inventory_client::InventoryClient, locks_client::LocksClient, manager_images_client::ManagerImagesClient,
     node_backups_client::NodeBackupsClient, node_engine_client::NodeEngineClient,
@@ -31,6 +31,9 @@ const ANSWER_BYTES_MAX: usize = 1 << 30;
 /// How often a silent connection over a network is probed, and how long it may take to answer.
 const KEEPALIVE_PERIOD: Duration = Duration::from_secs(10);
 
+/// The longest that a command waits for the list of managers, which needs a leader.
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// A connection to one daemon.
 #[derive(Debug, Clone)]
 pub struct Client {
@@ -42,7 +45,7 @@ impl Client {
     /// Connects to a daemon.
     pub async fn connect(host: &Host) -> Result<Client, ConnectError> {
         let Host::Cluster(context) = host else { return greet(host, open(host).await?).await };
-        let (stream, is_outdated) = open_as_user(context).await?;
+        let UserConnection { stream, addr, is_outdated } = open_as_user(context).await?;
         let client = greet(host, stream).await?;
         if is_outdated || context.is_due(SystemTime::now()) {
             match client.renew_certificate(host).await {
@@ -54,7 +57,18 @@ impl Client {
                 Ok(()) | Err(_) => {}
             }
         }
+        client.discover_managers(context, addr).await;
         Ok(client)
+    }
+
+    /// Updates a context's managers. The command does not depend on it: the leader may be older, or the file read-only.
+    async fn discover_managers(&self, context: &Context, addr: String) {
+        let mut access = self.access();
+        let listed =
+            tokio::time::timeout(DISCOVERY_TIMEOUT, access.list_managers(ListManagersRequest {})).await;
+        if let Ok(Ok(listed)) = listed {
+            let _ = Contexts::usual().record_managers(context, listed.into_inner().manager_addrs, addr);
+        }
     }
 
     /// Wraps a channel to a manager. Like a context, the client resolves images without the node's own API.
@@ -175,13 +189,13 @@ async fn greet(host: &Host, stream: Box<dyn Stream>) -> Result<Client, ConnectEr
     };
     // The name is not looked up; HTTP/2 wants one.
     let mut endpoint = Endpoint::from_static("http://shoal.invalid");
-    if let Host::Cluster(_) = host {
+    if host.is_cluster() {
         // Nothing else tells that the other machine is gone.
         endpoint = endpoint.http2_keep_alive_interval(KEEPALIVE_PERIOD).keep_alive_timeout(KEEPALIVE_PERIOD);
     }
     let connected = endpoint.connect_with_connector(tower::service_fn(once)).await;
     let channel = connected.map_err(|source| ConnectError::Greeting { host: host.clone(), source })?;
-    Ok(Client { channel, is_context: matches!(host, Host::Cluster(_)) })
+    Ok(Client { channel, is_context: host.is_cluster() })
 }
 
 /// Why this node can't speak for the cluster; `None` if it can.

@@ -1,5 +1,6 @@
 //! The way to a daemon: its socket, a port with or without TLS, or ssh.
 
+use crate::certify::CertifyError;
 use crate::contexts::Context;
 use crate::host::{Certificates, Host, HostError, port};
 use rustls::{
@@ -30,6 +31,9 @@ pub enum ConnectError {
     /// Not an address.
     #[error(transparent)]
     Host(#[from] HostError),
+    /// The token was not exchanged for a certificate.
+    #[error("cannot log in with SHOAL_TOKEN")]
+    Login(#[from] CertifyError),
     /// Nothing listens.
     #[error("no daemon is listening at {}: {}", places(tried), crate::node_only::NO_DAEMON_HINT)]
     NoDaemon {
@@ -44,7 +48,7 @@ pub enum ConnectError {
     },
     /// The user was not here for long.
     #[error(
-        "the certificate of context `{name}` has expired: remove the context, and create it again with a new token from an admin"
+        "the certificate of context `{name}` has expired: remove the context, and create it again with your token, or a new token from an admin"
     )]
     Expired {
         /// The context.
@@ -128,7 +132,8 @@ pub async fn open(host: &Host) -> Result<Box<dyn Stream>, ConnectError> {
                 .map_err(|error| unusable((&certificates.ca, error.into())))?;
             Ok(Box::new(connector.connect(name, stream).await.map_err(broken)?))
         }
-        Host::Cluster(context) => Ok(open_as_user(context).await?.0),
+        Host::Cluster(context) => Ok(open_as_user(context).await?.stream),
+        Host::Token(login) => Ok(open_as_user(&login.context().await?).await?.stream),
         Host::Ssh { user, name, port } => {
             let mut command = ssh(user.as_deref(), name, *port);
             command.args(["shoal", "system", "dial-stdio"]);
@@ -151,19 +156,28 @@ pub fn ssh(user: Option<&str>, name: &str, port: Option<u16>) -> Command {
     command
 }
 
-/// Opens a connection to the first manager of a context that answers, if the certificate has not ended. Says too whether
-/// that has to be renewed because the cluster's root is rotated.
-pub async fn open_as_user(context: &Context) -> Result<(Box<dyn Stream>, bool), ConnectError> {
+/// A connection to a manager.
+pub struct UserConnection {
+    /// The TLS stream.
+    pub stream: Box<dyn Stream>,
+    /// The manager's `HOST:PORT`.
+    pub addr: String,
+    /// Whether the certificate must be renewed because the root CA is being rotated.
+    pub is_outdated: bool,
+}
+
+/// Connects to the first manager of a context that responds, unless the certificate has expired.
+pub async fn open_as_user(context: &Context) -> Result<UserConnection, ConnectError> {
     if context.ends_at().is_none_or(|end| end <= SystemTime::now()) {
         return Err(ConnectError::Expired { name: context.name.to_string() });
     }
     let material = context.material();
     let mut failed = io::Error::from(io::ErrorKind::NotFound);
-    for addr in &context.hosts {
-        match pki::transport::open_as_person(addr, &material).await {
+    for addr in context.addresses() {
+        match pki::transport::open_as_person(&addr, &material).await {
             Ok(connection) => {
                 let is_outdated = connection.is_outdated;
-                return Ok((Box::new(connection.into_stream()), is_outdated));
+                return Ok(UserConnection { stream: Box::new(connection.into_stream()), addr, is_outdated });
             }
             Err(error) => failed = error,
         }

@@ -25,6 +25,12 @@ pub struct Context {
     pub name: Name,
     /// `HOST:PORT` of managers, tried in this order.
     pub hosts: Vec<String>,
+    /// The addresses that the managers advertised at the last connection, tried after `hosts`.
+    #[serde(default)]
+    pub managers: Vec<String>,
+    /// The address of the last connection. It is tried first, so that a lost manager delays only one command.
+    #[serde(default)]
+    pub last_host: Option<String>,
     /// Who its user is in the cluster, as it was when the certificate was made.
     pub user: String,
     /// Their role then.
@@ -51,7 +57,15 @@ impl Context {
     /// A context with a certificate that was just made.
     pub fn new(name: Name, hosts: Vec<String>, [user, role]: [String; 2], material: Material) -> Self {
         let Material { cert_pem: certificate, key_pem: key, root_pem: root } = material;
-        Self { name, hosts, user, role, root, certificate, key }
+        Self { name, hosts, managers: Vec::new(), last_host: None, user, role, root, certificate, key }
+    }
+
+    /// Returns the given and the learned addresses, in the order in which they are tried.
+    pub fn addresses(&self) -> Vec<String> {
+        let learned = self.managers.iter().filter(|addr| !self.hosts.contains(addr));
+        let mut addresses: Vec<String> = self.hosts.iter().chain(learned).cloned().collect();
+        addresses.sort_by_key(|addr| Some(addr) != self.last_host.as_ref());
+        addresses
     }
 
     /// What is shown to managers, and what they must show.
@@ -173,6 +187,19 @@ impl Contexts {
         self.write(&path, &text)
     }
 
+    /// Records the managers of a context and the address that responded, if they have changed.
+    pub fn record_managers(
+        &self,
+        used: &Context,
+        managers: Vec<String>,
+        host: String,
+    ) -> Result<(), ContextError> {
+        // Its certificate may have been renewed since it was loaded, or its name given to another cluster.
+        let stored = self.find(used.name.as_str())?;
+        let updated = Context { managers, last_host: Some(host), ..stored.clone() };
+        if updated == stored || stored.hosts != used.hosts { Ok(()) } else { self.save(&updated) }
+    }
+
     /// Forgets one, with its key.
     pub fn remove(&self, name: &str, force: bool) -> Result<(), ContextError> {
         let context = self.find(name)?;
@@ -245,6 +272,21 @@ mod tests {
         for missing in ["prod", "../prod", ""] {
             assert!(matches!(contexts.choose(missing), Err(ContextError::Missing { .. })), "{missing}");
         }
+    }
+
+    #[test]
+    fn a_context_follows_the_managers_and_keeps_its_given_address() {
+        let folder = tempfile::tempdir().unwrap();
+        let contexts = Contexts::at(folder.path().to_owned());
+        contexts.save(&context("prod")).unwrap();
+        let learn = |managers: [&str; 2], host: &str| {
+            contexts
+                .record_managers(&context("prod"), managers.map(String::from).into(), host.into())
+                .unwrap();
+            contexts.find("prod").unwrap().addresses()
+        };
+        assert_eq!(learn(["m2:2377", "m1:2377"], "m1:2377"), ["m1:2377", "m2:2377"]);
+        assert_eq!(learn(["m3:2377", "m4:2377"], "m4:2377"), ["m4:2377", "m1:2377", "m3:2377"]);
     }
 
     proptest! {

@@ -275,12 +275,15 @@ pub struct StackNotConverged {
     pub stack: String,
     /// The services, with the reasons.
     pub services: Vec<NotConverged>,
+    /// Lines about the release and its rollback.
+    pub notes: Vec<String>,
 }
 
 impl fmt::Display for StackNotConverged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "stack {} did not converge:", self.stack)?;
-        self.services.iter().try_for_each(|service| write!(f, "\n{service}"))
+        self.services.iter().try_for_each(|service| write!(f, "\n{service}"))?;
+        self.notes.iter().try_for_each(|note| write!(f, "\n{note}"))
     }
 }
 
@@ -386,7 +389,7 @@ impl CliError {
 
 /// Says that a job that was waited for has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("job {job} failed: {reason}; see 'shoal service ps --no-trunc {job}' for every task")]
+#[error("job {job} failed: {reason}")]
 pub struct JobFailed {
     /// Its name.
     pub job: String,

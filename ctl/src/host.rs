@@ -1,6 +1,6 @@
 //! The address of a daemon, as people write it.
 
-use crate::contexts::Context;
+use crate::{contexts::Context, token_login::TokenLogin};
 use std::{
     fmt,
     path::{Path, PathBuf},
@@ -36,6 +36,8 @@ pub enum Host {
     },
     /// Any of a cluster's managers, with a certificate of the user's own.
     Cluster(Box<Context>),
+    /// At the managers of a cluster, with a user's token.
+    Token(TokenLogin),
     /// On another machine, where `shoal` is run by ssh.
     Ssh {
         /// Whom to log in as, if not as ssh has it.
@@ -69,7 +71,7 @@ impl Certificates {
 /// Says that a text is no address.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "invalid daemon address `{0}`: expected unix:///PATH (such as unix:///run/shoal/shoal.sock), ssh://[USER@]HOST or tcp://HOST:PORT"
+    "invalid daemon address `{0}`: expected unix:///PATH (such as unix:///run/shoal/shoal.sock), ssh://[USER@]HOST or tcp://HOST:PORT; a manager's HOST[:PORT] requires SHOAL_TOKEN"
 )]
 pub struct HostError(String);
 
@@ -104,6 +106,11 @@ impl FromStr for Host {
 }
 
 impl Host {
+    /// Returns whether this is a cluster that is accessed as a user, so that node-local RPCs are unavailable.
+    pub fn is_cluster(&self) -> bool {
+        matches!(self, Host::Cluster(_) | Host::Token(_))
+    }
+
     /// The same, spoken to by TLS if that is possible there.
     pub fn with_tls(self, certificates: Option<Certificates>) -> Self {
         match self {
@@ -130,7 +137,7 @@ impl Host {
         match self {
             Host::Usual => usual_sockets(Path::new(SOCKET), Path::new(DEVELOPMENT)),
             Host::Unix(path) => vec![path.clone()],
-            Host::Tcp { .. } | Host::Ssh { .. } | Host::Cluster(_) => Vec::new(),
+            Host::Tcp { .. } | Host::Ssh { .. } | Host::Cluster(_) | Host::Token(_) => Vec::new(),
         }
     }
 }
@@ -146,7 +153,10 @@ impl fmt::Display for Host {
             Host::Usual => write!(f, "unix://{SOCKET}"),
             Host::Unix(path) => write!(f, "unix://{}", path.display()),
             Host::Tcp { name, port: given, tls } => write!(f, "tcp://{name}:{}", port(*given, tls.is_some())),
-            Host::Cluster(context) => write!(f, "{} (context {})", context.hosts.join(" or "), context.name),
+            Host::Cluster(context) => {
+                write!(f, "{} (context {})", context.addresses().join(" or "), context.name)
+            }
+            Host::Token(login) => f.write_str(&login.hosts.join(" or ")),
             Host::Ssh { name, .. } => write!(f, "ssh://{name}"),
         }
     }

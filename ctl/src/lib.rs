@@ -25,6 +25,7 @@ pub mod printer;
 pub mod spec;
 pub mod stack;
 mod terminal;
+pub mod token_login;
 mod unoptimized;
 
 use args::{Cli, Command};
@@ -38,6 +39,7 @@ use host::Host;
 use printer::Printer;
 use proto::wire::InfoRequest;
 use std::{convert, env, process::ExitCode};
+use token_login::TokenLogin;
 
 /// Runs the command in this process's arguments and says what to exit with: 0 if it was done, 1 if
 /// it failed, 2 if it was written wrong.
@@ -67,6 +69,9 @@ fn own_host(matches: &ArgMatches) -> Result<Host, CliError> {
     Ok(match docker_link::choose(options, variables, contexts.current())? {
         Choice::Usual => Host::Usual,
         Choice::Host(host) => {
+            if let Some(login) = TokenLogin::new(&host, &env::var("SHOAL_TOKEN").unwrap_or_default()) {
+                return Ok(Host::Token(login));
+            }
             let tls = docker_config::wants_tls().then(docker_config::certificates);
             host.parse::<Host>().map_err(ConnectError::from)?.with_tls(tls)
         }

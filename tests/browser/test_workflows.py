@@ -41,6 +41,21 @@ def test_a_failing_rollout_is_followed_and_rolled_back(cluster, trial, local, us
     expect(tab.row("Running")).to_have_count(1)
     tab.follow("History")
     expect(tab.page.locator("#revision-2 .diff")).to_contain_text("BROKEN")
+    expect(tab.page.locator("#revision-2 header")).to_contain_text("Rolled back")
+    expect(tab.page.locator("#revision-3 header")).not_to_contain_text("Rolled back")
+
+
+def test_a_stack_is_rolled_back_to_an_earlier_release(cluster, trial, local):
+    trial(environment={"COLOR": "teal"})
+    compose = json.dumps({"services": {"app": trial_service(environment={"COLOR": "plum"})}})
+    cluster.shoal("stack", "deploy", "-m", "<b>plum</b>", "-c", "-", "trial", stdin=compose)
+    tab = local("shopkeeper")
+    tab.open("stacks/trial")
+    expect(tab.page.locator("#release-2")).to_contain_text("<b>plum</b>")
+    tab.act("Roll back", "shoal stack rollback --to 1 trial", within=tab.page.locator("#release-1"))
+    for text in ("Restores release 1", "by shopkeeper", "Succeeded"):
+        expect(tab.page.locator("#release-3")).to_contain_text(text)
+    assert "COLOR=teal" in cluster.shoal("exec", "trial_app.1", "env")
 
 
 @pytest.mark.parametrize("user", USERS)

@@ -175,6 +175,7 @@ impl Context for ArchiveContext {
                     mode: node.mode,
                     size_bytes: node.size,
                     modified_at: node.modified_at,
+                    modified_nanos: 0,
                     link_target: node.link_target.clone(),
                     xattrs: node.xattrs.iter().cloned().collect(),
                     is_unreadable: false,

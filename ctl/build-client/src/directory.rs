@@ -240,6 +240,7 @@ fn describe(location: &Path, path: &[u8]) -> io::Result<Option<(BuildFile, Metad
         mode: metadata.mode(),
         size_bytes: if kind.is_file() { metadata.size() } else { 0 },
         modified_at: metadata.mtime(),
+        modified_nanos: metadata.mtime_nsec() as u32,
         is_unreadable: kind.is_dir()
             && access(location, Access::READ_OK | Access::EXEC_OK) == Err(Errno::ACCESS),
         ..Default::default()

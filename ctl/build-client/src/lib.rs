@@ -62,6 +62,11 @@ pub trait Provider: Send + Sync {
 
     /// Returns the credentials for a registry's `HOST[:PORT]`, if there are any.
     async fn credentials(&self, registry: &str) -> Result<Option<RegistryLogin>, String>;
+
+    /// Stores the next chunk of the tar archive that `export_files` requests. Called on a blocking thread.
+    fn store_files(&self, _chunk: &[u8]) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 fn sha256(mut content: impl Read) -> io::Result<[u8; 32]> {

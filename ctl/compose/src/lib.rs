@@ -74,6 +74,7 @@ pub fn read(source: &Source, profiles: &[String], report: &Report) -> Option<Loa
     {
         services.retain(|name, _| project.any_service(name).is_some());
     }
+    project.expand_pre_start(report);
     Some(Loaded { project, tree, values })
 }
 

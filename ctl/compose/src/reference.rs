@@ -47,6 +47,7 @@ services:
     logging: {}
     networks: {NAME: {}}
     ports: [{}]
+    pre_start: [{}]
     secrets: [{}]
     ulimits: {NAME: {}}
     volumes: [{bind: {}, tmpfs: {}, volume: {}}]

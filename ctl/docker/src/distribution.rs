@@ -8,7 +8,7 @@ use proto::wire::ResolveImageRequest;
 /// What a name stands for now. Clients that are told nothing go on with the name.
 pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let registry_login = call.registry_login(&call.name)?;
-    let request = ResolveImageRequest { reference: call.name.clone(), registry_login };
+    let request = ResolveImageRequest { reference: call.name.clone(), registry_login, ..Default::default() };
     let resolved = backend.node().resolve_image(request).await?.into_inner();
     let warning = match resolved.is_published {
         true => "it is a local image, which the cluster distributes by its tag".to_owned(),

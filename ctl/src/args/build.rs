@@ -58,6 +58,9 @@ pub struct BuildArgs {
     /// Keep the image in the daemon's image store, which is always done
     #[arg(long)]
     pub load: bool,
+    /// Copy the files of the target stage to this machine: DIRECTORY, type=local,dest=DIRECTORY, type=tar,dest=FILE, or - for a tar archive on stdout (repeatable)
+    #[arg(short, long = "output", value_name = "DESTINATION")]
+    pub outputs: Vec<String>,
     /// Write the image ID to a file
     #[arg(long, value_name = "FILE")]
     pub iidfile: Option<PathBuf>,

@@ -31,7 +31,7 @@ pub enum JobCommand {
     /// Show the results of a job's recent scheduled runs
     History(JobHistoryArgs),
     /// Run jobs now, regardless of their schedules
-    Start(JobNames),
+    Start(JobStartArgs),
     /// Suspend the schedules of jobs; runs in progress continue
     Suspend(JobNames),
     /// Resume the schedules of jobs; runs missed while suspended are skipped
@@ -66,7 +66,18 @@ pub struct JobHistoryArgs {
     pub job: String,
 }
 
-/// Jobs to start, suspend or resume.
+/// Options of `job start`.
+#[derive(Debug, Args)]
+pub struct JobStartArgs {
+    /// Wait for the run to finish and print its logs; if a task fails, exit with its exit code
+    #[arg(long)]
+    pub wait: bool,
+    /// Job names or IDs
+    #[arg(required = true, value_name = "JOB")]
+    pub jobs: Vec<String>,
+}
+
+/// Jobs to suspend or resume.
 #[derive(Debug, Args)]
 pub struct JobNames {
     /// Job names or IDs

@@ -58,8 +58,8 @@ pub struct Cli {
 #[derive(Debug, Args)]
 #[group(skip)]
 pub struct Target {
-    /// Daemon to connect to: unix:///PATH, ssh://[USER@]HOST or tcp://HOST:PORT [default: /run/shoal/shoal.sock, or
-    /// else the development cluster]
+    /// Daemon to connect to: unix:///PATH, ssh://[USER@]HOST, tcp://HOST:PORT, or HOST[:PORT] of a manager with
+    /// $SHOAL_TOKEN [default: /run/shoal/shoal.sock, or else the development cluster]
     // Before the command only, as in docker: services have a --host of their own.
     #[arg(short = 'H', long, env = "SHOAL_HOST", value_name = "ADDRESS", hide_env_values = true)]
     pub host: Option<String>,

@@ -2,7 +2,7 @@
 
 use super::{
     list::{ListArgs, TaskListArgs, filter_keys},
-    service::WaitArgs,
+    service::{LogsArgs, WaitArgs},
 };
 use crate::builds::ProgressMode;
 use clap::{Args, Subcommand};
@@ -24,16 +24,22 @@ pub enum StackCommand {
     Ps(PsArgs),
     /// List the services of a stack
     Services(ServicesArgs),
+    /// Print the logs of all services of a stack
+    Logs(StackLogsArgs),
+    /// List the releases of a stack
+    History(HistoryArgs),
+    /// Restore an earlier release of a stack
+    Rollback(RollbackArgs),
     /// Remove stacks
     #[command(visible_aliases = ["remove", "down"])]
     Rm(RmArgs),
 }
 
 const DEPLOYING: &str = "\
-A deployment is atomic: all changes are applied, or none. Errors in the files and changes that the
-cluster rejects are reported together, each with its file, line and column. The command then waits
-until all tasks are running, with services starting in depends_on order. If one fails, it prints the
-reasons and exits with code 1. Ctrl-C stops waiting but does not cancel the deployment.
+A deployment is accepted or rejected as a whole. Errors in the files and changes that the cluster
+rejects are reported together, each with its file, line and column. The command then waits for the
+release, which starts and updates services in depends_on order. If a service or a migration fails, it
+prints the reasons and exits with code 1. Ctrl-C stops waiting but does not cancel the deployment.
 
 Services with 'build:' are built on the cluster first. If a build fails or is canceled, nothing changes.
 
@@ -90,6 +96,10 @@ pub struct DeployArgs {
     /// Remove resources of the stack that are no longer in the Compose files
     #[arg(long)]
     pub prune: bool,
+    /// Remove the stack and the volumes that it created this long after its last deployment, such as 72h; only for a
+    /// stack that is new or has a TTL, which 0 removes
+    #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse_ms)]
+    pub ttl: Option<u64>,
     /// Preview the changes, the tasks that would be replaced and their placement, without applying anything
     #[arg(long)]
     pub dry_run: bool,
@@ -114,11 +124,70 @@ pub struct DeployArgs {
     /// Project file options.
     #[command(flatten)]
     pub project_files: ProjectFilesArgs,
+    /// Release options.
+    #[command(flatten)]
+    pub release: ReleaseArgs,
+    /// Print only the result on stdout: the release, its outcome, the services and their URLs
+    #[arg(long, value_parser = ["json"], conflicts_with = "dry_run")]
+    pub format: Option<String>,
     /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
     /// Stack name [default: $COMPOSE_PROJECT_NAME, or the top-level 'name' in the Compose files]
     pub stack: Option<String>,
+}
+
+/// Options for the release that a deployment starts.
+#[derive(Debug, Args)]
+pub struct ReleaseArgs {
+    /// Describe the release in 'stack history' (one line)
+    #[arg(short, long)]
+    pub message: Option<String>,
+    /// Restore the last successful release if this one fails
+    #[arg(long)]
+    pub rollback_on_failure: bool,
+    /// Stop a running step of an earlier release, such as a migration, instead of waiting for it
+    #[arg(long)]
+    pub cancel_running: bool,
+}
+
+/// Options of `stack history`.
+#[derive(Debug, Args)]
+pub struct HistoryArgs {
+    /// Output format: 'table', 'table TEMPLATE', 'json' or a Go template
+    #[arg(long)]
+    pub format: Option<String>,
+    /// Print only release numbers
+    #[arg(short, long)]
+    pub quiet: bool,
+    /// Stack name or ID
+    pub stack: String,
+}
+
+/// Options of `stack rollback`.
+#[derive(Debug, Args)]
+#[command(after_help = "A rollback is a new release. It reruns no step, and changes no data in volumes.")]
+pub struct RollbackArgs {
+    /// Release to restore [default: the previous successful one]
+    #[arg(long, value_name = "RELEASE", value_parser = clap::value_parser!(u64).range(1..))]
+    pub to: Option<u64>,
+    /// Describe the rollback in 'stack history' (one line)
+    #[arg(short, long)]
+    pub message: Option<String>,
+    /// Wait options.
+    #[command(flatten)]
+    pub wait: WaitArgs,
+    /// Stack name or ID
+    pub stack: String,
+}
+
+/// Options of `stack logs`.
+#[derive(Debug, Args)]
+#[command(mut_arg("target", |arg| arg.value_name("STACK").help("Stack name or ID")))]
+pub struct StackLogsArgs {
+    /// The options of `service logs`, with the stack as the target.
+    #[command(flatten)]
+    pub logs: LogsArgs,
 }
 
 /// Options of `stack diff`.

@@ -15,7 +15,7 @@ const DEFAULT_SIZE: [usize; 2] = [80, 24];
 /// The progress display. Dropping it before [`Display::finish`] shows the running steps as canceled.
 pub(super) struct Display<'a> {
     printer: &'a Printer,
-    /// Never `Auto`.
+    /// `Auto` only without a terminal.
     mode: ProgressMode,
     progress: Progress,
     started: Instant,
@@ -29,7 +29,6 @@ impl<'a> Display<'a> {
         let printer = &session.printer;
         let mode = match mode {
             ProgressMode::Auto if printer.drawing_size().is_some() => ProgressMode::Tty,
-            ProgressMode::Auto => ProgressMode::Plain,
             mode => mode,
         };
         Self {
@@ -68,6 +67,9 @@ impl<'a> Display<'a> {
     }
 
     fn draw(&mut self, outcome: &str, height: Option<usize>) {
+        if self.mode == ProgressMode::Auto {
+            self.printer.aside(self.progress.brief_lines(self.started.elapsed()));
+        }
         if self.mode != ProgressMode::Tty || self.progress.is_empty() {
             return;
         }

@@ -2,18 +2,20 @@
 
 mod display;
 mod error;
+mod output;
 mod prepare;
 mod provider;
 mod ssh;
 
 pub use error::BuildError;
+pub use output::Output;
 
 use crate::{commands::Session, error::CliError, output::build_progress::diagnostics};
 use display::Display;
 use futures::{StreamExt, future::try_join_all, stream::select_all};
 use proto::wire::{BuildOptions, BuildResult};
 use provider::LocalProvider;
-use std::{collections::BTreeMap, io, path::PathBuf, pin::pin, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fs::File, io, path::PathBuf, pin::pin, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
     task,
@@ -71,7 +73,7 @@ pub enum SecretSource {
 /// The style of progress output, which goes to standard error.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum ProgressMode {
-    /// tty on a terminal, otherwise plain
+    /// tty on a terminal, otherwise one line for each finished step
     #[default]
     Auto,
     /// One line for each step, updated in place
@@ -91,6 +93,40 @@ pub async fn run(
     inputs: Vec<(String, BuildInput)>,
     progress: ProgressMode,
 ) -> Result<Vec<BuildResult>, CliError> {
+    run_into(session, inputs, progress, None).await
+}
+
+/// Runs one build like [`run`], and writes the files of its target stage to each output.
+pub async fn run_one(
+    session: &Session,
+    mut input: BuildInput,
+    progress: ProgressMode,
+    outputs: &[Output],
+) -> Result<Vec<BuildResult>, CliError> {
+    input.options.export_files = !outputs.is_empty();
+    let inputs = vec![(String::new(), input)];
+    if outputs.is_empty() {
+        return run(session, inputs, progress).await;
+    }
+    // A failed build must not leave a partial output.
+    let archive = Arc::new(tempfile::tempfile().map_err(|cause| BuildError::File {
+        action: "create a temporary file in",
+        path: std::env::temp_dir(),
+        cause,
+    })?);
+    let results = run_into(session, inputs, progress, Some(archive.clone())).await?;
+    for output in outputs {
+        output.clone().write(session, &archive).await?;
+    }
+    Ok(results)
+}
+
+async fn run_into(
+    session: &Session,
+    inputs: Vec<(String, BuildInput)>,
+    progress: ProgressMode,
+    archive: Option<Arc<File>>,
+) -> Result<Vec<BuildResult>, CliError> {
     let prepared = blocking(move || prepare::all(inputs)).await??;
     for warning in prepared.iter().flat_map(|build| &build.warnings) {
         session.printer.note(&format!("WARNING: {warning}"));
@@ -101,7 +137,8 @@ pub async fn run(
     let (mut builds, mut receivers, mut providers) = (Vec::new(), Vec::new(), Vec::new());
     for (index, prepare::Prepared { name, options, resources, .. }) in prepared.into_iter().enumerate() {
         let (sender, receiver) = mpsc::channel(QUEUED_EVENTS);
-        let provider = Arc::new(LocalProvider { resources, events: sender.downgrade() });
+        let provider =
+            Arc::new(LocalProvider { resources, events: sender.downgrade(), archive: archive.clone() });
         let build = build_client::build(client.builds(), options, provider.clone(), sender);
         builds.push(
             async move { build.await.map_err(|status| BuildError::from_build_status(status).of(&name)) },

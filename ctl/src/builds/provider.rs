@@ -4,7 +4,12 @@ use super::ssh::Agent;
 use crate::docker_config;
 use build_client::{ArchiveContext, Connection, Context, DirectoryContext, Provider};
 use proto::wire::{BuildEvent, RegistryLogin, build_event::Kind};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::{self, Write},
+    sync::Arc,
+};
 use tokio::{net::UnixStream, sync::mpsc, task};
 
 /// The contexts, secrets and SSH agents of one build.
@@ -30,6 +35,8 @@ pub(super) struct LocalProvider {
     pub resources: Resources,
     /// For warnings. It does not keep the build's events open.
     pub events: mpsc::WeakSender<BuildEvent>,
+    /// Receives the exported files.
+    pub archive: Option<Arc<File>>,
 }
 
 #[tonic::async_trait]
@@ -44,6 +51,11 @@ impl Provider for LocalProvider {
             }
         };
         Ok(context)
+    }
+
+    fn store_files(&self, chunk: &[u8]) -> io::Result<()> {
+        let mut archive: &File = self.archive.as_deref().ok_or(io::ErrorKind::Unsupported)?;
+        archive.write_all(chunk)
     }
 
     async fn secret(&self, id: &str) -> Result<Option<Vec<u8>>, String> {

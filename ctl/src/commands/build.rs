@@ -3,9 +3,8 @@
 use super::Session;
 use crate::{
     args::build::BuildArgs,
-    builds::{self, BuildError, BuildInput, DockerfileSource, ProgressMode},
+    builds::{self, BuildError, BuildInput, DockerfileSource, Output, ProgressMode},
     error::CliError,
-    host::Host,
     output::quote,
     parse::{build as parse, bytes, pairs},
 };
@@ -14,15 +13,20 @@ use proto::{
     model::Problems,
     wire::{BuildOptions, BuildResult},
 };
-use std::{collections::BTreeMap, env, fs, io, path::Path};
+use std::{
+    collections::BTreeMap,
+    env, fs,
+    io::{self, IsTerminal},
+    path::Path,
+};
 
 /// Builds an image, or checks its Dockerfile.
 pub async fn run(session: &Session, args: BuildArgs) -> Result<(), CliError> {
-    let (mut input, progress) = input(&args)?;
+    let (mut input, progress, outputs) = input(&args)?;
     if args.check {
         return builds::check(session, input).await;
     }
-    let on_cluster = matches!(session.host, Host::Cluster(_)) || args.stack.is_some();
+    let on_cluster = session.host.is_cluster() || args.stack.is_some();
     input.options.on_cluster = on_cluster;
     // A failed build must not leave the ID of an earlier one.
     if let Some(path) = &args.iidfile
@@ -31,7 +35,7 @@ pub async fn run(session: &Session, args: BuildArgs) -> Result<(), CliError> {
         fs::remove_file(path).map_err(|cause| id_file_error(path, cause))?;
     }
     let results = tokio::select! {
-        results = builds::run(session, vec![(String::new(), input)], progress) => results?,
+        results = builds::run_one(session, input, progress, &outputs) => results?,
         signal = tokio::signal::ctrl_c() => {
             signal.map_err(CliError::Signal)?;
             return Err(BuildError::Canceled.into());
@@ -41,10 +45,10 @@ pub async fn run(session: &Session, args: BuildArgs) -> Result<(), CliError> {
         if let Some(path) = &args.iidfile {
             fs::write(path, &result.image_id).map_err(|cause| id_file_error(path, cause))?;
         }
-        if progress == ProgressMode::Quiet {
-            session.printer.line(&quote::escaped(&result.image_id))?;
-        } else {
+        if progress != ProgressMode::Quiet {
             session.printer.note(&summary(&result, on_cluster));
+        } else if !outputs.contains(&Output::Stdout) {
+            session.printer.line(&quote::escaped(&result.image_id))?;
         }
     }
     Ok(())
@@ -66,7 +70,7 @@ fn summary(result: &BuildResult, on_cluster: bool) -> String {
 }
 
 /// Parses all options, or reports all of their problems.
-fn input(args: &BuildArgs) -> Result<(BuildInput, ProgressMode), Problems> {
+fn input(args: &BuildArgs) -> Result<(BuildInput, ProgressMode, Vec<Output>), Problems> {
     let mut problems = Problems::default();
     let mut size = |option: &str, text: &Option<String>| {
         text.as_ref().and_then(|text| problems.take(option, bytes::parse(text))).unwrap_or(0)
@@ -123,7 +127,11 @@ fn input(args: &BuildArgs) -> Result<(BuildInput, ProgressMode), Problems> {
         secrets: by_name(&mut problems, "--secret", &args.secrets, secret),
         ssh: by_name(&mut problems, "--ssh", &args.ssh, parse::ssh),
     };
-    problems.finish((input, progress))
+    let outputs = problems.take_all("--output", args.outputs.iter().map(|text| parse::output(text)));
+    if outputs.contains(&Output::Stdout) && io::stdout().is_terminal() {
+        problems.add("--output", "cannot write an archive to a terminal: redirect stdout, or add dest=FILE");
+    }
+    problems.finish((input, progress, outputs))
 }
 
 /// Parses the values of a repeatable option. The last one with a name wins.

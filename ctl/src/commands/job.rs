@@ -26,7 +26,7 @@ use crate::{
 };
 use proto::{
     model::Problems,
-    wire::{RemoveServiceRequest, Service, ServiceView, Task},
+    wire::{RemoveServiceRequest, Service, ServiceView, StartJobRequest, Task},
 };
 use std::pin::pin;
 
@@ -36,6 +36,7 @@ pub async fn run(session: &Session, command: JobCommand) -> Result<(), CliError>
         JobCommand::Run(args) => run_job(session, *args).await,
         JobCommand::Ls(args) => schedule::list(session, args).await,
         JobCommand::History(args) => schedule::history(session, args).await,
+        JobCommand::Start(args) if args.wait => start_and_wait(session, &args.jobs).await,
         JobCommand::Start(args) => schedule::start(session, args).await,
         JobCommand::Suspend(args) => schedule::suspend(session, args, true).await,
         JobCommand::Resume(args) => schedule::suspend(session, args, false).await,
@@ -53,13 +54,36 @@ async fn run_job(session: &Session, mut args: RunArgs) -> Result<(), CliError> {
     if !args.waits() {
         return Ok(session.printer.line(&service.id)?);
     }
-    let view = end(session, &client, &service, args.create.wait.quiet).await?;
-    logs::run(session, output_of(&service)).await?;
+    let view = end(session, &client, &service, 0, args.create.wait.quiet).await?;
+    logs::run(session, output_of(&service.id)).await?;
     if args.rm {
         let request = RemoveServiceRequest { service: service.id.clone() };
         client.control().remove_service(request).await.map_err(CliError::cluster)?;
     }
-    failure(&view).map_or(Ok(()), |failed| Err(failed.into()))
+    failure(&view, args.rm).map_or(Ok(()), |failed| Err(failed.into()))
+}
+
+/// Starts a run of a job, waits for it, and prints the output of that run only.
+async fn start_and_wait(session: &Session, jobs: &[String]) -> Result<(), CliError> {
+    let [job] = jobs else {
+        return Err(Problems::one("--wait", "waits for one job: start each with its own command").into());
+    };
+    let client = session.client().await?;
+    let request = StartJobRequest { service: job.clone() };
+    let service = client.control().start_job(request).await.map_err(CliError::cluster)?.into_inner();
+    let is_queued = service.cron.as_ref().is_some_and(|cron| !cron.waiting.is_empty());
+    let iteration = service.job.as_ref().map_or(0, |run| run.iteration) + u64::from(is_queued);
+    let mut view = end(session, &client, &service, iteration, false).await?;
+    let run = view.service.as_ref().and_then(|service| service.job.clone()).unwrap_or_default();
+    if run.iteration != iteration {
+        session.printer.warning(&format!("a later run of job {job} superseded this one; its result follows"));
+    }
+    view.tasks.retain(|task| task.created_at >= run.started_at && !task.node_id.is_empty());
+    view.tasks.sort_by_key(|task| task.created_at);
+    for task in &view.tasks {
+        logs::run(session, output_of(&task.id)).await?;
+    }
+    failure(&view, false).map_or(Ok(()), |failed| Err(failed.into()))
 }
 
 fn check(args: &RunArgs) -> Result<(), Problems> {
@@ -92,11 +116,12 @@ fn as_job(args: &mut CreateArgs) {
     args.task.restart.restart_condition.get_or_insert_with(|| "none".to_owned());
 }
 
-/// Waits until the job has ended, and shows what its tasks wait for.
+/// Waits until the run `iteration` or a later one has ended, and shows what its tasks wait for.
 async fn end(
     session: &Session,
     client: &Client,
     service: &Service,
+    iteration: u64,
     is_quiet: bool,
 ) -> Result<ServiceView, CliError> {
     let mut progress = Progress::new(Goal::Spec, service, hostnames(session, client, service).await?);
@@ -116,7 +141,7 @@ async fn end(
             display.show(&step);
         }
         let run = view.service.as_ref().and_then(|service| service.job.as_ref());
-        if run.is_some_and(|run| run.ended_at.is_some()) {
+        if run.is_some_and(|run| run.iteration >= iteration && run.ended_at.is_some()) {
             return Ok(view.clone());
         }
     }
@@ -126,8 +151,8 @@ fn name(service: &Service) -> String {
     service.spec.as_ref().map(|spec| spec.name.clone()).unwrap_or_default()
 }
 
-/// Everything that its tasks wrote, as they wrote it.
-fn output_of(service: &Service) -> LogsArgs {
+/// Selects the whole raw output of a service or task.
+fn output_of(id: &str) -> LogsArgs {
     LogsArgs {
         follow: false,
         no_resolve: true,
@@ -137,20 +162,30 @@ fn output_of(service: &Service) -> LogsArgs {
         since: None,
         tail: "all".to_owned(),
         timestamps: false,
-        target: service.id.clone(),
+        target: id.to_owned(),
     }
 }
 
 /// Why the job failed, if it did, with the code of the task that failed last.
-fn failure(view: &ServiceView) -> Option<JobFailed> {
+fn failure(view: &ServiceView, is_removed: bool) -> Option<JobFailed> {
     let service = view.service.as_ref()?;
     let reason = &service.job.as_ref()?.failure;
     let code = |task: &Task| task.status.as_ref().and_then(|status| status.exit_code);
     let failed = view.tasks.iter().filter(|task| code(task).is_some_and(|code| code != 0));
     let last = failed.max_by_key(|task| task.created_at).and_then(code);
+    let detail = if is_removed {
+        let newest = view.tasks.iter().max_by_key(|task| task.created_at);
+        let error = newest.and_then(|task| task.status.as_ref()).map(|status| &status.error);
+        error
+            .filter(|error| !error.is_empty())
+            .map(|error| format!("; last task: {error}"))
+            .unwrap_or_default()
+    } else {
+        format!("; see 'shoal service ps --no-trunc {}' for every task", name(service))
+    };
     (!reason.is_empty()).then(|| JobFailed {
         job: name(service),
-        reason: reason.clone(),
+        reason: format!("{reason}{detail}"),
         code: last.and_then(|code| u8::try_from(code).ok()).unwrap_or(1),
     })
 }
@@ -174,8 +209,8 @@ mod tests {
             ServiceView { service, tasks, ..Default::default() }
         };
         let tasks = || vec![task(1, Some(4)), task(2, Some(7)), task(3, Some(0)), task(4, None)];
-        assert_eq!(failure(&view("why", tasks())).unwrap().code, 7);
-        assert_eq!(failure(&view("why", vec![task(4, None)])).unwrap().code, 1);
-        assert!(failure(&view("", tasks())).is_none());
+        assert_eq!(failure(&view("why", tasks()), false).unwrap().code, 7);
+        assert_eq!(failure(&view("why", vec![task(4, None)]), false).unwrap().code, 1);
+        assert!(failure(&view("", tasks()), false).is_none());
     }
 }

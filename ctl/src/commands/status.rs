@@ -5,7 +5,6 @@ use crate::{
     args::status::StatusArgs,
     client::Client,
     error::CliError,
-    host::Host,
     output::{
         status::{Observed, Status, needs_tasks},
         times,
@@ -90,7 +89,7 @@ fn is_unavailable(error: &tonic::Status) -> bool {
 
 /// Whether the daemon is a running manager. Other nodes fail RPCs for reasons unrelated to quorum.
 async fn is_manager(session: &Session, client: &Client) -> bool {
-    if let Host::Cluster(_) = session.host {
+    if session.host.is_cluster() {
         return true;
     }
     let info = client.node().info(InfoRequest {}).await;

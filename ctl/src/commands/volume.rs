@@ -5,7 +5,6 @@ use crate::{
     args::volume::{CreateArgs, LsArgs, PruneArgs, RmArgs, VolumeCommand, VolumeInspectArgs},
     client::Client,
     error::CliError,
-    host::Host,
     output::{listing, sizes, volumes},
     parse::{filters, pairs},
 };
@@ -23,7 +22,7 @@ const PRUNE_FILTERS: &[&str] = &["label", "label!"];
 
 /// Runs a command on the connected node or, with a context, `--cluster` or `--node`, through the managers.
 pub async fn run(session: &Session, command: VolumeCommand) -> Result<(), CliError> {
-    let is_context = matches!(session.host, Host::Cluster(_));
+    let is_context = session.host.is_cluster();
     match command {
         VolumeCommand::Ls(args) if is_context || args.cluster => cluster_volumes::ls(session, args).await,
         VolumeCommand::Inspect(args) if is_context || args.node.is_some() => {

@@ -32,7 +32,7 @@ pub fn rows(contexts: &[Context], current: Option<&str>) -> Vec<Row> {
         [
             context.name.to_string(),
             mark(current == Some(context.name.as_str())).to_owned(),
-            context.hosts.join(","),
+            context.addresses().join(","),
             context.user.clone(),
             context.role.clone(),
             ends_at.map(times::go_text).unwrap_or_default(),

@@ -72,6 +72,7 @@ pub fn web() -> wire::Service {
         canary: 1,
         canary_weight: None,
         max_error_rise: None,
+        order_is_default: false,
     };
     spec.update = Some(rollout);
     spec.rollback = Some(wire::RolloutConfig {

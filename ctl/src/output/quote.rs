@@ -11,6 +11,15 @@ pub fn id(id: &str, shorten: bool) -> String {
     id.strip_prefix("sha256:").unwrap_or(id).chars().take(SHORT_ID_CHARS).collect()
 }
 
+/// Shortens each SHA-256 digest in a message to [`SHORT_ID_CHARS`] digits.
+pub fn short_digests(text: &str) -> String {
+    let parts = text.split("sha256:").enumerate().map(|(index, part)| {
+        let is_digest = index > 0 && part.bytes().take_while(u8::is_ascii_hexdigit).count() == 64;
+        if is_digest { format!("{}{}", &part[..SHORT_ID_CHARS], &part[64..]) } else { part.to_owned() }
+    });
+    parts.collect::<Vec<_>>().join("sha256:")
+}
+
 /// The text with at most `most` characters, the last of them `…` if something was left out.
 pub fn shorten(text: &str, most: usize) -> String {
     if text.chars().count() <= most {

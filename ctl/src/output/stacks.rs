@@ -2,7 +2,7 @@
 
 use super::{
     listing::{Listing, Row},
-    quote,
+    quote, times,
 };
 use docker_core::filters::Filters;
 use gotmpl::Value;
@@ -18,6 +18,7 @@ pub const LISTING: Listing = Listing {
         ("Secrets", "SECRETS"),
         ("Configs", "CONFIGS"),
         ("Status", "STATUS"),
+        ("ExpiresAt", "EXPIRES"),
     ],
     table: "{{.Name}}\t{{.Services}}\t{{.Networks}}\t{{.Secrets}}\t{{.Configs}}\t{{.Status}}",
     quiet: "{{.Name}}",
@@ -27,27 +28,31 @@ pub const LISTING: Listing = Listing {
 pub const FILTERS: &[&str] = &["id", "name"];
 
 /// The rows of the stacks that match, by name.
-pub fn rows(mut stacks: Vec<Stack>, filters: &Filters) -> Vec<Row> {
+pub fn rows(mut stacks: Vec<Stack>, filters: &Filters, now_ms: i64) -> Vec<Row> {
     let matches = |stack: &Stack| {
         filters.any("id", |id| stack.id.starts_with(id))
             && filters.any("name", |wanted| name(stack).starts_with(wanted))
     };
     stacks.retain(matches);
     stacks.sort_by(|a, b| name(a).cmp(name(b)));
-    stacks.iter().map(row).collect()
+    stacks.iter().map(|stack| row(stack, now_ms)).collect()
 }
 
 fn name(stack: &Stack) -> &str {
     stack.spec.as_ref().map_or("", |spec| &spec.name)
 }
 
-fn row(stack: &Stack) -> Row {
+fn row(stack: &Stack, now_ms: i64) -> Row {
     let status = match (stack.removing, stack.waiting.len()) {
         (true, _) => "removing".to_owned(),
         (false, 0) => String::new(),
         (false, 1) => "1 service waits for others".to_owned(),
         (false, waiting) => format!("{waiting} services wait for others"),
     };
+    let expiry = stack.expires_at.filter(|_| !stack.removing).map(|at| {
+        format!("{} {}", if at > now_ms { "expires" } else { "expired" }, times::relative(at, now_ms))
+    });
+    let status: Vec<String> = [status].into_iter().chain(expiry).filter(|part| !part.is_empty()).collect();
     Row::from([
         ("ID", Value::from(quote::id(&stack.id, true))),
         ("Name", Value::from(name(stack))),
@@ -55,7 +60,8 @@ fn row(stack: &Stack) -> Row {
         ("Networks", Value::from(stack.network_ids.len().to_string())),
         ("Secrets", Value::from(stack.secret_ids.len().to_string())),
         ("Configs", Value::from(stack.config_ids.len().to_string())),
-        ("Status", Value::from(status)),
+        ("Status", Value::from(status.join(", "))),
+        ("ExpiresAt", Value::from(stack.expires_at.map(times::go_text).unwrap_or_default())),
     ])
 }
 
@@ -75,16 +81,17 @@ mod tests {
             secret_ids: vec!["k".into()],
             waiting: vec!["a".into(); waiting],
             removing,
+            expires_at: (name != "mail").then_some(300_000),
             ..Default::default()
         };
         let all = vec![stack("shop", 1, false), stack("mail", 0, false), stack("old", 0, true)];
         let filters = filters::checked(&[], FILTERS, |_, _| {}).unwrap();
-        let text = render(&LISTING, &Format::choose(&LISTING, None, false), rows(all, &filters)).unwrap();
+        let text = render(&LISTING, &Format::choose(&LISTING, None, false), rows(all, &filters, 0)).unwrap();
         let expected = "\
 NAME      SERVICES   NETWORKS   SECRETS   CONFIGS   STATUS
 mail      2          0          1         0         \n\
 old       2          0          1         0         removing
-shop      2          0          1         0         1 service waits for others
+shop      2          0          1         0         1 service waits for others, expires in 5 minutes
 ";
         assert_eq!(text, expected);
     }

@@ -116,7 +116,9 @@ pub fn reason(task: &Task) -> String {
     let status = status(task);
     let waits = match wire_task_reason(&status) {
         Some(TaskReason::PullingImage) => task.desired() <= DesiredState::Running,
-        Some(TaskReason::WaitingForTask) => task.desired() == DesiredState::Running,
+        Some(TaskReason::WaitingForTask | TaskReason::NotListening) => {
+            task.desired() == DesiredState::Running
+        }
         _ => status.state() == TaskState::Pending && task.desired() <= DesiredState::Running,
     };
     let started = (TaskState::Starting..=TaskState::Running).contains(&status.state());

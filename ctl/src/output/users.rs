@@ -15,8 +15,9 @@ pub const LISTING: Listing = Listing {
         ("Role", "ROLE"),
         ("Stacks", "STACKS"),
         ("CreatedAt", "CREATED"),
+        ("ExpiresAt", "EXPIRES"),
     ],
-    table: "{{.Name}}\t{{.Role}}\t{{.Stacks}}\t{{.CreatedAt}}",
+    table: "{{.Name}}\t{{.Role}}\t{{.Stacks}}\t{{.CreatedAt}}\t{{.ExpiresAt}}",
     quiet: "{{.Name}}",
 };
 
@@ -35,6 +36,11 @@ pub fn role(spec: &UserSpec) -> &'static str {
     }
 }
 
+/// Formats the expiry of a user's token.
+pub fn expiry(user: &User, now_ms: i64) -> String {
+    user.expires_at.map_or_else(|| "never".to_owned(), |at| times::relative(at, now_ms))
+}
+
 fn row(user: &User, now_ms: i64) -> Row {
     let spec = user.spec.clone().unwrap_or_default();
     let stacks = if spec.stacks.is_empty() { "all".to_owned() } else { spec.stacks.join(",") };
@@ -44,6 +50,7 @@ fn row(user: &User, now_ms: i64) -> Row {
         ("Role", Value::from(role(&spec))),
         ("Stacks", Value::from(stacks)),
         ("CreatedAt", Value::from(times::ago(user.created_at, now_ms))),
+        ("ExpiresAt", Value::from(expiry(user, now_ms))),
     ])
 }
 
@@ -57,6 +64,7 @@ mod tests {
         let user = |name: &str, level: Level, stacks: &[&str]| User {
             id: "1".into(),
             created_at: 0,
+            expires_at: (level == Level::Operator).then_some(300_000),
             spec: Some(UserSpec {
                 name: name.into(),
                 level: level.into(),
@@ -67,9 +75,9 @@ mod tests {
         let shown = render(&LISTING, &Format::choose(&LISTING, None, false), rows(&users, 0)).unwrap();
         assert_eq!(
             shown,
-            "NAME      ROLE       STACKS      CREATED\n\
-             ada       admin      all         Less than a second ago\n\
-             eve       operator   shop,blog   Less than a second ago\n"
+            "NAME      ROLE       STACKS      CREATED                  EXPIRES\n\
+             ada       admin      all         Less than a second ago   never\n\
+             eve       operator   shop,blog   Less than a second ago   in 5 minutes\n"
         );
     }
 }

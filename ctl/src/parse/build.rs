@@ -1,7 +1,7 @@
 //! The values of the options of `shoal build`. Errors never quote a value that could be a secret.
 
 use super::csv;
-use crate::builds::SecretSource;
+use crate::builds::{Output, SecretSource};
 use proto::convert::check_image_reference;
 use std::{net::IpAddr, path::PathBuf};
 
@@ -55,6 +55,32 @@ pub fn secret(text: &str, is_set: impl Fn(&str) -> bool) -> Result<(String, Secr
     Ok((id, source))
 }
 
+/// Parses `DIRECTORY`, `-`, `type=local,dest=DIRECTORY` or `type=tar[,dest=FILE]`.
+pub fn output(text: &str) -> Result<Output, String> {
+    let malformed = || {
+        format!(
+            "invalid output `{text}`: expected DIRECTORY, type=local,dest=DIRECTORY or type=tar,dest=FILE"
+        )
+    };
+    if !text.is_empty() && !text.contains('=') {
+        return Ok(if text == "-" { Output::Stdout } else { Output::Directory(text.into()) });
+    }
+    let (mut kind, mut destination) = (String::new(), "-".to_owned());
+    for field in csv::split(text).ok_or_else(malformed)? {
+        match field.split_once('=') {
+            Some(("type", value)) => kind = value.to_owned(),
+            Some(("dest", value)) if !value.is_empty() => destination = value.to_owned(),
+            _ => return Err(malformed()),
+        }
+    }
+    match (kind.as_str(), destination.as_str()) {
+        ("tar", "-") => Ok(Output::Stdout),
+        ("tar", path) => Ok(Output::Tar(path.into())),
+        ("local", path) if path != "-" => Ok(Output::Directory(path.into())),
+        _ => Err(malformed()),
+    }
+}
+
 /// Parses `ID[=PATH[,PATH]]`.
 pub fn ssh(text: &str) -> Result<(String, Vec<PathBuf>), String> {
     let (id, paths) = text.split_once('=').unwrap_or((text, ""));
@@ -106,6 +132,22 @@ mod tests {
         }
         for text in ["hunter2", "src=hunter2", "id=a,value=hunter2", "id=a,src=x,env=X", "type=x,id=a", ""] {
             assert!(secret(text, |_| true).err().is_some_and(|error| !error.contains("hunter2")), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_output_is_a_directory_or_an_archive() {
+        for (text, expected) in [
+            ("dist", Output::Directory("dist".into())),
+            ("dest=a=b,type=local", Output::Directory("a=b".into())),
+            ("type=tar,dest=a.tar", Output::Tar("a.tar".into())),
+            ("type=tar", Output::Stdout),
+            ("-", Output::Stdout),
+        ] {
+            assert_eq!(output(text), Ok(expected));
+        }
+        for text in ["", "type=local", "type=oci,dest=a", "dest=a", "type=tar,dest=", "type=tar,x=1"] {
+            assert!(output(text).is_err(), "{text}");
         }
     }
 

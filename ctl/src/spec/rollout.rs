@@ -10,7 +10,7 @@ use proto::{
     wire::{RolloutConfig, rollout_config},
 };
 
-/// Docker's defaults, for a service whose spec says nothing.
+/// Returns Docker's defaults. The order is left to the managers.
 fn default_config() -> RolloutConfig {
     let default = model::RolloutConfig::default();
     RolloutConfig {
@@ -19,11 +19,12 @@ fn default_config() -> RolloutConfig {
         failure_action: rollout_config::FailureAction::Pause.into(),
         monitor_ms: default.monitor.as_millis() as u64,
         max_failure_ratio: default.max_failure_ratio,
-        order: rollout_config::Order::StopFirst.into(),
+        order: rollout_config::Order::Unspecified.into(),
         progress_deadline_ms: Some(default.progress_deadline.as_millis() as u64),
         canary: 0,
         canary_weight: None,
         max_error_rise: None,
+        order_is_default: false,
     }
 }
 
@@ -121,6 +122,7 @@ impl RolloutChanges {
             monitor_ms: monitor_ms.unwrap_or(old.monitor_ms),
             max_failure_ratio: max_failure_ratio.unwrap_or(old.max_failure_ratio),
             order: order.map_or(old.order, Into::into),
+            order_is_default: old.order_is_default && order.is_none(),
             progress_deadline_ms: progress_deadline_ms.or(old.progress_deadline_ms),
             canary: canary.unwrap_or(old.canary),
             // A weight needs canaries, so removing them removes it.

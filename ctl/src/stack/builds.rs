@@ -24,6 +24,13 @@ pub fn repository(stack: &str, service: &str) -> String {
     format!("{CLUSTER_REGISTRY}/{}/{}", to_component(stack), to_component(service))
 }
 
+/// Returns the repository for a build that several services share: their names, or `shared` if those are too long.
+pub fn shared_repository(stack: &str, services: &[&str]) -> String {
+    const LENGTH_MAX: usize = 48;
+    let joined = services.join("-");
+    repository(stack, if services.len() > 1 && joined.len() > LENGTH_MAX { "shared" } else { &joined })
+}
+
 /// Returns whether a reference has the form of an image that was built for a stack: in its namespace, and without a tag.
 pub fn is_built(stack: &str, image: &str) -> bool {
     let Parts { name, tag, digest } = Parts::split(image);

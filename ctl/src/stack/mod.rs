@@ -2,6 +2,7 @@
 
 mod aliases;
 mod autoscale;
+pub mod build_source;
 pub mod builds;
 mod confinement;
 mod container;
@@ -21,6 +22,7 @@ mod origins;
 mod payloads;
 mod placement;
 pub mod ports;
+pub mod pre_start;
 pub mod project_files;
 pub mod rejected;
 mod resources;

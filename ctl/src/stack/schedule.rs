@@ -1,6 +1,6 @@
-//! Converts `deploy.x-schedule`.
+//! Converts `deploy.x-schedule`, and the limits of a job's runs.
 
-use super::converter::{Converter, is_true};
+use super::converter::{Converter, is_true, unless_default};
 use crate::{
     parse::{choice, duration},
     spec::{
@@ -44,6 +44,15 @@ pub fn convert(keys: &Schedule, cx: &mut Converter) -> Option<wire::Schedule> {
         // A swarm-cronjob label can provide the expression.
         _ => has_settings.then_some(settings),
     }
+}
+
+/// Returns a job's deadline and backoff limit, or `None` if neither is set.
+pub fn job_limits(deploy: &Deploy, cx: &mut Converter) -> Option<wire::JobConfig> {
+    unless_default(wire::JobConfig {
+        deadline_ms: cx.parse(field::JOB_DEADLINE, &deploy.job_deadline, bound(duration::parse_ms)).flatten(),
+        backoff_limit: deploy.job_backoff_limit.as_ref().map(|limit| limit.value),
+        ttl_ms: None,
+    })
 }
 
 /// Rejects the keys that swarm-cronjob labels would override.

@@ -19,7 +19,7 @@ use compose::{
     model::{Deploy, Project, Service},
 };
 use proto::{
-    model::{self, MinAvailable, Preemption, Priority, field_path as field},
+    model::{self, MinAvailable, Preemption, Priority, field_path as field, stack::PRE_START_LABEL},
     wire::{
         self,
         service_spec::{Mode, Replicated},
@@ -54,6 +54,7 @@ pub fn service_spec(
 
     let mut labels = cx.labels(field::LABEL, &deploy.labels);
     labels.extend([(IMAGE.to_owned(), image.value), (NAMESPACE.to_owned(), stack.to_owned())]);
+    labels.extend(service.step_of.iter().map(|it| (PRE_START_LABEL.to_owned(), scoped(stack, &it.service))));
     schedule::check_labels(deploy, &labels, cx);
     let endpoint_mode = cx.parse(field::ENDPOINT_MODE, &deploy.endpoint_mode, choice::endpoint_mode);
     let min_available = cx.parse(field::MIN_AVAILABLE, &deploy.min_available, str::parse::<MinAvailable>);
@@ -66,7 +67,7 @@ pub fn service_spec(
         update: deploy.update_config.as_ref().and_then(|config| rollout::update(config, cx)),
         rollback: deploy.rollback_config.as_ref().and_then(|config| rollout::rollback(config, cx)),
         endpoint_mode: endpoint_mode.unwrap_or_default().into(),
-        job: None,
+        job: schedule::job_limits(deploy, cx),
         schedule: deploy.schedule.as_ref().and_then(|schedule| schedule::convert(schedule, cx)),
         min_available: min_available.filter(|min| !min.is_zero()).map(Into::into),
         autoscale: deploy.autoscale.as_ref().and_then(|autoscale| autoscale::convert(autoscale, cx)),
@@ -91,6 +92,7 @@ pub fn service_spec(
 }
 
 fn image(service: &Service, stack: &str, project: &Project, cx: &mut Converter) -> Option<At<String>> {
+    let service = service.image_owner().and_then(|key| project.services.get(key)).unwrap_or(service);
     match (&service.image, &service.build) {
         (Some(image), _) => Some(image.clone()),
         // The repository is a placeholder until the image is built.

@@ -214,6 +214,14 @@ services:
 }
 
 #[test]
+fn a_job_has_the_deadline_and_backoff_limit_of_its_file() {
+    let file =
+        "services: {a: {image: x, deploy: {mode: global-job, x-job-deadline: 1m, x-job-backoff-limit: 0}}}";
+    let expected = wire::JobConfig { deadline_ms: Some(60_000), backoff_limit: Some(0), ttl_ms: None };
+    assert_eq!(shop(file).services.remove(0).spec.unwrap().job, Some(expected));
+}
+
+#[test]
 fn a_job_has_the_schedule_that_the_file_says() {
     let file = r#"
 services:

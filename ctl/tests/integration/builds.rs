@@ -66,7 +66,7 @@ async fn options_files_and_secrets_reach_the_builder() {
         )
         .await;
     assert_eq!((ran.status, ran.stdout.as_str()), (0, ""), "{}", ran.stderr);
-    assert!(ran.stderr.starts_with("#1 [1/1] RUN make\n#1 "), "{}", ran.stderr);
+    assert!(ran.stderr.starts_with("[1/1] RUN make  DONE "), "{}", ran.stderr);
     assert!(ran.stderr.ends_with("s\nBuilt sha256:1d\nTagged app:1\n"), "{}", ran.stderr);
     assert_eq!(fs::read_to_string(project.directory.path().join("id")).unwrap(), "sha256:1d");
     let script = project.fake.script();
@@ -150,7 +150,12 @@ async fn a_failed_step_repeats_its_output_in_every_style() {
         Project::new(BuildScript { failure: Some("Dockerfile:2: exit code 2"), ..Default::default() });
     let ending =
         "------\n > [1/1] RUN make:\nmake: \\x07output\n------\nshoal: error: Dockerfile:2: exit code 2\n";
-    for (style, expected) in [("plain", "#1 ERROR: "), ("tty", " => ERROR [1/1] RUN make "), ("quiet", "")] {
+    for (style, expected) in [
+        ("auto", "RUN make  ERROR: "),
+        ("plain", "#1 ERROR: "),
+        ("tty", " => ERROR [1/1] RUN make "),
+        ("quiet", ""),
+    ] {
         project.write("id", "stale");
         let ran = project.run(&format!("build --progress {style} --iidfile id app")).await;
         assert!(ran.status == 1 && ran.stderr.contains(expected) && ran.stderr.ends_with(ending), "{ran:?}");
@@ -159,9 +164,17 @@ async fn a_failed_step_repeats_its_output_in_every_style() {
 }
 
 #[tokio::test]
+async fn a_builder_that_ignores_the_output_fails_the_command() {
+    let project = Project::new(BuildScript::default());
+    let ran = project.run("build -o dist app").await;
+    assert!(ran.status == 1 && ran.stderr.contains("does not support --output"), "{ran:?}");
+    assert!(!project.directory.path().join("dist").exists());
+}
+
+#[tokio::test]
 async fn ctrl_c_cancels_the_build() {
     let project = Project::new(BuildScript { hangs: true, ..Default::default() });
-    let mut child = project.spawn("build app");
+    let mut child = project.spawn("build --progress plain app");
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
     while !lines.next_line().await.unwrap().unwrap().ends_with("output") {}
     let kill = format!("kill -INT {}", child.id().unwrap());

@@ -53,6 +53,10 @@ pub struct Script {
     pub calls: Vec<&'static str>,
     /// The stacks that were asked for.
     pub applied: Vec<ApplyStackRequest>,
+    /// The releases that successive responses have, the oldest first. The last list repeats; an empty one is an election.
+    pub releases: VecDeque<Vec<Release>>,
+    /// The requested rollbacks of stacks.
+    pub rollbacks: Vec<RollbackStackRequest>,
     /// Bytes of the image that was loaded.
     pub loaded: Vec<u8>,
     /// The builder.
@@ -68,6 +72,12 @@ pub struct Script {
 }
 
 impl Script {
+    fn next_releases(&mut self) -> Vec<Release> {
+        let next =
+            if self.releases.len() > 1 { self.releases.pop_front() } else { self.releases.front().cloned() };
+        next.unwrap_or_default()
+    }
+
     /// The place of the network that is called so.
     fn network(&self, name: &str) -> Result<usize, Status> {
         let called = |network: &Network| {
@@ -322,7 +332,28 @@ impl Control for Daemon {
         script.applied.push(request);
         let stack = Stack { spec: Some(spec), ..Default::default() };
         let services = vec![script.service.clone()];
-        Ok(Response::new(ApplyStackResponse { stack: Some(stack), changes, services, ..Default::default() }))
+        let release = script.next_releases().pop();
+        Ok(Response::new(ApplyStackResponse {
+            stack: Some(stack),
+            changes,
+            services,
+            release,
+            ..Default::default()
+        }))
+    }
+
+    async fn list_releases(&self, _: Request<ListReleasesRequest>) -> RpcResult<ListReleasesResponse> {
+        let releases = self.called("list_releases")?.next_releases();
+        if releases.is_empty() {
+            return Err(Status::unavailable("the cluster has no leader"));
+        }
+        Ok(Response::new(ListReleasesResponse { releases }))
+    }
+
+    async fn rollback_stack(&self, request: Request<RollbackStackRequest>) -> RpcResult<ApplyStackResponse> {
+        let mut script = self.called("rollback_stack")?;
+        script.rollbacks.push(request.into_inner());
+        Ok(Response::new(ApplyStackResponse { release: script.next_releases().pop(), ..Default::default() }))
     }
 
     not_scripted! {
@@ -346,6 +377,7 @@ impl Control for Daemon {
         explain_service(ExplainServiceRequest) -> ExplainServiceResponse;
         control_rollout(ControlRolloutRequest) -> Service;
         start_job(StartJobRequest) -> Service;
+        run_service(RunServiceRequest) -> Service;
         leave_data(LeaveDataRequest) -> Service;
         service_history(ServiceHistoryRequest) -> ServiceHistoryResponse;
         remove_service(RemoveServiceRequest) -> RemoveServiceResponse;

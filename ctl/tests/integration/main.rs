@@ -9,6 +9,7 @@ mod fake_builds;
 mod fake_engine;
 mod fake_ingress;
 mod networks;
+mod releases;
 mod routes;
 mod stacks;
 mod text_files;

@@ -20,7 +20,7 @@ services:
   db: {image: 'postgres:16', profiles: [all]}
 ";
 
-fn folder() -> tempfile::TempDir {
+pub fn folder() -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a folder of the test's own");
     std::fs::write(folder.path().join("compose.yaml"), FILE.replace("    depends_on: [db]\n", ""))
         .expect("a folder of the test's own");
@@ -30,7 +30,7 @@ fn folder() -> tempfile::TempDir {
     folder
 }
 
-fn script() -> Script {
+pub fn script() -> Script {
     let spec = ServiceSpec {
         name: "shop_web".into(),
         mode: Some(Mode::Replicated(Replicated { replicas: 1 })),
@@ -42,7 +42,7 @@ fn script() -> Script {
     }
 }
 
-fn view(service: &Service, state: TaskState, error: &str) -> ServiceView {
+pub fn view(service: &Service, state: TaskState, error: &str) -> ServiceView {
     let status = TaskStatus { state: state.into(), error: error.into(), ..Default::default() };
     let task = Task {
         id: format!("{:0>25}", "t"),

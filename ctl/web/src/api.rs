@@ -53,6 +53,7 @@ rpcs! {
         list_networks(ListNetworksRequest) -> ListNetworksResponse;
         list_nodes(ListNodesRequest) -> ListNodesResponse;
         list_payloads(ListPayloadsRequest) -> ListPayloadsResponse;
+        list_releases(ListReleasesRequest) -> ListReleasesResponse;
         list_services(ListServicesRequest) -> ListServicesResponse;
         list_stacks(ListStacksRequest) -> ListStacksResponse;
         list_tasks(ListTasksRequest) -> ListTasksResponse;
@@ -63,6 +64,7 @@ rpcs! {
         remove_service(RemoveServiceRequest) -> RemoveServiceResponse;
         remove_stack(RemoveStackRequest) -> RemoveStackResponse;
         rollback_service(RollbackServiceRequest) -> Service;
+        rollback_stack(RollbackStackRequest) -> ApplyStackResponse;
         service_history(ServiceHistoryRequest) -> ServiceHistoryResponse;
         start_job(StartJobRequest) -> Service;
         update_node(UpdateNodeRequest) -> Node;

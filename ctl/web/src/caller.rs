@@ -31,7 +31,9 @@ impl Caller {
 
     /// Whether the user may change an object of a stack; an empty name means outside of stacks.
     pub fn may_change(&self, stack: &str) -> bool {
-        self.is_operator() && (self.stacks.is_empty() || self.stacks.iter().any(|own| own == stack))
+        let matches =
+            |own: &String| own.strip_suffix('*').map_or(own == stack, |prefix| stack.starts_with(prefix));
+        self.is_operator() && (self.stacks.is_empty() || self.stacks.iter().any(matches))
     }
 
     pub fn may_open(&self, page: &Page) -> bool {

@@ -21,6 +21,7 @@
 //! | [`image_watch`] | when an image's tag is resolved, and what a new digest leads to |
 //! | [`images`] | the cluster's own images, their replicas, and the sources of downloads |
 //! | [`builds`] | who may build, and on which node |
+//! | [`releases`] | the order of a deployment's updates, its outcome, and its rollback |
 //! | [`stacks`] | the start order within a stack, and what is removed with it |
 //! | [`payloads`] | which versions of secrets and configs are in use |
 //! | [`networks`] | each node's view of its networks, and published ports |
@@ -58,6 +59,7 @@ pub mod payloads;
 pub mod reaper;
 pub mod rebalancer;
 pub mod reconcile;
+pub mod releases;
 pub mod requests;
 pub mod routes;
 pub mod scheduler;

@@ -85,10 +85,12 @@ pub(crate) fn is_needed(state: &State, payload: PayloadId) -> bool {
     state.possible_users(payload).any(needs)
 }
 
-/// The contents of a payload that services would give tasks, also those of the revisions to which a person may have them go back, and
-/// those that tasks of jobs may still ask for: a new content begins no other run.
+/// Returns the versions of a payload that services, their revisions and releases use, and those that tasks of jobs may still request:
+/// a new version starts no other run.
 pub(crate) fn needed(state: &State, payload: &Payload) -> BTreeSet<u64> {
-    let mut needed = BTreeSet::new();
+    let released =
+        state.released_versions(payload).into_iter().filter_map(|version| payload.current(version));
+    let mut needed: BTreeSet<u64> = released.map(|(number, _)| number).collect();
     for service in state.possible_users(payload.id).filter(|service| !service.removing) {
         let used = specs(service).flat_map(|spec| spec.task.container.payloads());
         let used = used.filter(|(_, used)| used.payload == payload.id);

@@ -16,6 +16,7 @@ use crate::{
     orchestrator::slots::{self, SlotTasks, Slots},
     reconcile::Scope,
     state::{Change, State},
+    updater::preflight,
 };
 use proto::model::{DesiredState, Service, Task, TaskState};
 use std::cmp::Reverse;
@@ -31,6 +32,9 @@ pub(crate) fn decide(state: &State, scope: &Scope) -> Decision {
             continue;
         }
         for slot in slots.iter() {
+            for change in slot.tasks.iter().filter_map(|task| preflight::discard(service, task)) {
+                decision.propose(unchanged(service), [change]);
+            }
             forget_removed(state, &slot, &mut decision);
             trim_history(state, &slot, limit, &mut decision);
         }
@@ -66,7 +70,9 @@ fn remove(state: &State, service: &Service, slots: &Slots<'_>, decision: &mut De
 }
 
 fn forget_removed(state: &State, slot: &SlotTasks<'_>, decision: &mut Decision) {
-    let never_placed = |task: &Task| !slots::is_live(task) && task.status.state < TaskState::Assigned;
+    let never_placed = |task: &Task| {
+        !slots::is_live(task) && task.status.state < TaskState::Assigned && !task.is_active_preflight()
+    };
     let is_over =
         |task: &&&Task| (task.desired == DesiredState::Remove && is_gone(state, task)) || never_placed(task);
     for task in slot.tasks.iter().filter(is_over) {
@@ -83,7 +89,11 @@ fn trim_history(state: &State, slot: &SlotTasks<'_>, limit: usize, decision: &mu
     };
     let mut history: Vec<&Task> = slot.tasks.iter().copied().filter(is_history).collect();
     history.sort_by_key(|task| Reverse(slots::age(task)));
-    let kept = if slot.live().next().is_some() { limit } else { limit.max(1) };
+    // A failed preflight shows why the slot still has its old task.
+    let is_blocked = history
+        .first()
+        .is_some_and(|last| last.preflight && slot.live().all(|task| slots::age(task) < slots::age(last)));
+    let kept = if slot.live().next().is_some() && !is_blocked { limit } else { limit.max(1) };
     for task in history.into_iter().skip(kept) {
         decision.propose(None, forget(task));
     }

@@ -279,7 +279,9 @@ mod tests {
                 name: "eve".parse().unwrap(),
                 level,
                 stacks: Default::default(),
+                stack_prefixes: Default::default(),
                 token: TokenDigest([7; 32]),
+                expiry: None,
                 created_at: Timestamp(0),
             };
             let request = ContainerRequest { task: task.to_string(), action: Some(action.clone()) };

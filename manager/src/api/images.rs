@@ -170,7 +170,9 @@ mod tests {
             name: "eve".parse().unwrap(),
             level,
             stacks: stacks.iter().map(|stack| stack.parse().unwrap()).collect(),
+            stack_prefixes: Default::default(),
             token: TokenDigest([0; 32]),
+            expiry: None,
             created_at: Timestamp(0),
         };
         let references = references.iter().map(ToString::to_string).collect();

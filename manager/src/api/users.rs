@@ -15,11 +15,11 @@ use manager_core::{
 };
 use pki::{ApiToken, Credentials, IssueToPerson, signer};
 use proto::{
-    model::{Cluster, User},
+    model::{Cluster, User, user::TokenExpiry},
     wire::{
         self, AuditRecords, CertifyRequest, CertifyResponse, CreateUserRequest, CreateUserResponse,
-        ListUsersRequest, ListUsersResponse, ReadAuditRequest, RemoveUserRequest, RemoveUserResponse,
-        access_server,
+        ListManagersRequest, ListManagersResponse, ListUsersRequest, ListUsersResponse, ReadAuditRequest,
+        RemoveUserRequest, RemoveUserResponse, RotateUserTokenRequest, access_server,
     },
 };
 use std::{sync::Arc, time::SystemTime};
@@ -67,7 +67,8 @@ impl access_server::Access for UsersService {
             )
         };
         let person = author.person.as_ref().ok_or_else(nobody)?;
-        let (_, cluster) = self.state().await?;
+        let (state, cluster) = self.state().await?;
+        let manager_addrs = self.leadership.manager_addrs(&state);
         let life = cluster.spec.cert_expiry;
         let issue = IssueToPerson { person: person.id, cluster: cluster.id, life, now: SystemTime::now() };
         let (request, own) = (request.into_inner(), self.credentials.material());
@@ -75,7 +76,21 @@ impl access_server::Access for UsersService {
         let certificate_pem = signed.map_err(of_sign)?;
         info!(user = %person.name, from = author.from, "user certificate issued");
         let roots_pem = cluster.trusted_roots();
-        Ok(Response::new(CertifyResponse { certificate_pem, user: Some(person.into()), roots_pem }))
+        Ok(Response::new(CertifyResponse {
+            certificate_pem,
+            user: Some(person.into()),
+            roots_pem,
+            manager_addrs,
+        }))
+    }
+
+    async fn list_managers(
+        &self,
+        _: Request<ListManagersRequest>,
+    ) -> Result<Response<ListManagersResponse>, Status> {
+        Ok(Response::new(ListManagersResponse {
+            manager_addrs: self.leadership.manager_addrs(&self.store.latest()),
+        }))
     }
 
     async fn create_user(
@@ -83,20 +98,56 @@ impl access_server::Access for UsersService {
         request: Request<CreateUserRequest>,
     ) -> Result<Response<CreateUserResponse>, Status> {
         let store = self.store.by(author_of(&request)?);
-        let spec = request.into_inner().spec.unwrap_or_default();
+        let CreateUserRequest { spec, lifetime_ms } = request.into_inner();
+        let spec = spec.unwrap_or_default();
+        let stack_prefixes = spec.stack_prefixes();
         let (name, level, stacks) = spec.read().map_err(of_problems)?;
         loop {
             let (state, cluster) = self.state().await?;
             let token = ApiToken::new(&cluster.root_ca.cert_pem, &new_secret());
             let now = self.clock.now();
             let (name, stacks) = (name.clone(), stacks.clone());
-            let added = User { id: new_id(), name, level, stacks, token: token.digest(), created_at: now };
+            let added = User {
+                id: new_id(),
+                name,
+                level,
+                stacks,
+                token: token.digest(),
+                created_at: now,
+                stack_prefixes: stack_prefixes.clone(),
+                expiry: TokenExpiry::after(lifetime_ms, now),
+            };
             let transaction = person::add(&state, added.clone(), now).map_err(of_person)?;
             match store.propose(transaction).await {
                 Ok(_) => {
                     info!(user = %added.name, role = %added.level, "user added");
                     let manager_addrs = self.leadership.manager_addrs(&state);
                     let (user, token) = (Some((&added).into()), token.to_string());
+                    return Ok(Response::new(CreateUserResponse { user, token, manager_addrs }));
+                }
+                Err(ProposeError::Refused(Refusal::Stale { .. })) => {}
+                Err(error) => return Err(of_propose(error)),
+            }
+        }
+    }
+
+    async fn rotate_user_token(
+        &self,
+        request: Request<RotateUserTokenRequest>,
+    ) -> Result<Response<CreateUserResponse>, Status> {
+        let store = self.store.by(author_of(&request)?);
+        let RotateUserTokenRequest { user, lifetime_ms } = request.into_inner();
+        loop {
+            let (state, cluster) = self.state().await?;
+            let token = ApiToken::new(&cluster.root_ca.cert_pem, &new_secret());
+            let (rotated, transaction) =
+                person::rotate(&state, &user, new_id(), token.digest(), lifetime_ms, self.clock.now())
+                    .map_err(of_person)?;
+            match store.propose(transaction).await {
+                Ok(_) => {
+                    info!(user = %rotated.name, "user token rotated");
+                    let manager_addrs = self.leadership.manager_addrs(&state);
+                    let (user, token) = (Some((&rotated).into()), token.to_string());
                     return Ok(Response::new(CreateUserResponse { user, token, manager_addrs }));
                 }
                 Err(ProposeError::Refused(Refusal::Stale { .. })) => {}

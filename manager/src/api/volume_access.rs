@@ -29,7 +29,7 @@ pub(super) fn check_stack(user: Option<&User>, stack: &str) -> Result<Option<Str
     }
     let name =
         stack.parse::<Name>().map_err(|error| Status::invalid_argument(format!("--stack: {error}")))?;
-    if user.is_some_and(|user| !user.stacks.is_empty() && !user.stacks.contains(&name)) {
+    if user.is_some_and(|user| !user.stacks.is_empty() && !user.has_stack(stack)) {
         return Err(Status::permission_denied(format!("stack {name} is outside your stacks")));
     }
     Ok(Some(stack.to_owned()))

@@ -74,7 +74,10 @@ fn owner_of_import(user: Option<&User>, state: &State, transfer: &VolumeTransfer
         (Some(stack), _) | (None, Some(stack)) => Ok(stack),
         (None, None) => {
             let stacks = user.into_iter().flat_map(|user| &user.stacks).map(ToString::to_string);
+            // Of the names that match a pattern, the shortest is the likeliest stack.
+            let mut prefixes = name.match_indices('_').map(|(end, _)| name[..end].to_owned());
             Ok(stacks
+                .chain(prefixes.find(|prefix| user.is_some_and(|user| user.has_stack(prefix))))
                 .max_by_key(|stack| (name.starts_with(&format!("{stack}_")), stack.len()))
                 .unwrap_or_default())
         }
@@ -122,7 +125,9 @@ mod tests {
                 name: "eve".parse().unwrap(),
                 level,
                 stacks: stack.iter().map(|stack| stack.parse().unwrap()).collect(),
+                stack_prefixes: Default::default(),
                 token: TokenDigest([7; 32]),
+                expiry: None,
                 created_at: Timestamp(0),
             };
             let transfer = VolumeTransfer { name: name.into(), node: node.to_string(), ..Default::default() };

@@ -44,7 +44,7 @@ impl Author {
 
     /// Whether a stack is within their reach, there or not.
     pub fn has_stack(&self, name: &Name) -> bool {
-        self.person.as_ref().is_none_or(|person| person.stacks.is_empty() || person.stacks.contains(name))
+        self.person.as_ref().is_none_or(|person| person.stacks.is_empty() || person.has_stack(name.as_str()))
     }
 
     /// Whether an object belongs to others.

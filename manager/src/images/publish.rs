@@ -12,6 +12,7 @@ use manager_core::{
 use pki::{Identity, Known, PeerInfo};
 use proto::{
     content_digest::ContentDigest,
+    image_reference::Parts,
     model::NodeId,
     wire::{BlobDescriptor, ExportImageRequest, ExportImageResponse, blobs_client::BlobsClient},
 };
@@ -27,14 +28,25 @@ const EXPORT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Images {
     /// Publishes those of `images` that are local tags on the manager that received the request.
+    /// A pinned tag is published only if the local image has that digest.
     pub(crate) async fn publish(&self, author: &Author, images: BTreeSet<String>) -> Result<(), Status> {
         for image in images {
             let state = self.0.store.snapshot();
-            let Some(name) = ImageName::parse(&image).filter(|_| access::is_enabled(&state)) else {
+            let Parts { tag, digest: pinned, .. } = Parts::split(&image);
+            if pinned.is_some() && tag.is_none() {
+                continue;
+            }
+            let tagged = image.split('@').next().unwrap_or_default();
+            let Some(name) = ImageName::parse(tagged).filter(|_| access::is_enabled(&state)) else {
                 continue;
             };
             let Target::Tag(tag) = &name.target else { continue };
             let known = state.catalog().resolve(&name);
+            let is_used = || state.services().any(|service| service.spec.task.container.image == image);
+            // A deployed image of an external registry needs no RPC.
+            if pinned.is_some() && known.is_none() && is_used() {
+                continue;
+            }
             // A user who is limited to stacks must not change the image of another stack's service.
             let may_replace =
                 author.person.as_ref().is_none_or(|user| access::check_write(user, &name.repository).is_ok());
@@ -42,18 +54,20 @@ impl Images {
                 continue;
             }
             // An unused image is published again, so that it is not collected before the service is committed.
-            let is_used = || state.services().any(|service| service.spec.task.container.image == image);
             let known = known.filter(|(_, stored)| {
                 self.0.clock.now().since(stored.pushed_at) < PUBLISH_GRACE / 2 || is_used()
             });
             let known_digest = known.map(|(digest, _)| digest.to_string());
             let request = ExportImageRequest {
-                reference: image.clone(),
+                reference: tagged.to_owned(),
                 known_digest: known_digest.unwrap_or_default(),
             };
             let exported =
                 export_with_retries(&image, EXPORT_RETRY_PERIOD, || self.export(author.via, request.clone()))
                     .await?;
+            if pinned.zip(exported.manifest.as_ref()).is_some_and(|(pinned, local)| local.digest != pinned) {
+                continue;
+            }
             let Some(changes) = changes_for(exported, &name.repository, tag, author.via) else { continue };
             self.change(author, changes).await.map_err(of_propose)?;
             info!(%image, node = %author.via, "image published");

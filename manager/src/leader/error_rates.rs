@@ -5,7 +5,7 @@ use crate::{
     consensus::store::{ProposeError, Store},
     dispatcher::Hub,
 };
-use manager_core::state::Refusal;
+use manager_core::state::{Change, Refusal};
 use tracing::{info, warn};
 
 /// Judges after each report on a service that is being updated, so that even a short monitor period is covered.
@@ -22,14 +22,17 @@ async fn apply_failures(store: &Store, hub: &Hub, clock: Clock) -> bool {
     let mut is_changed = false;
     for transaction in failures {
         let service = transaction.expect.first().and_then(|expect| store.latest().words(expect.object));
+        let is_failure = matches!(transaction.changes[..], [Change::PutService(_)]);
         match store.propose(transaction).await {
             Ok(_) => {
-                info!(?service, "update failed because of 5xx responses");
+                if is_failure {
+                    info!(?service, "update failed because of 5xx responses");
+                }
                 is_changed = true;
             }
             Err(ProposeError::Refused(Refusal::Stale { .. })) => is_changed = true,
             // The next report triggers another attempt.
-            Err(error) => warn!(?service, %error, "cannot stop an update that causes 5xx responses"),
+            Err(error) => warn!(?service, %error, "cannot apply the result of an update's 5xx check"),
         }
     }
     is_changed

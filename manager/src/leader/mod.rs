@@ -5,6 +5,7 @@ mod certificates;
 pub(crate) mod down_node_probe;
 mod encryption;
 mod error_rates;
+mod expiry;
 pub mod image_watch;
 pub mod membership;
 pub(crate) mod rebalancing;
@@ -187,6 +188,7 @@ impl LeaderLoop {
             error_rates::run(&self.store, &self.hub, self.clock),
             image_watch::follow_always(&self.store, self.clock, self.registries.clone()),
             replication::run(&self.images),
+            expiry::run(&self.volumes, self.clock),
             volumes::run(&self.volumes),
             down_node_probe::knock_always(&self.store, &self.leadership)
         );

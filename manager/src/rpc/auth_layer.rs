@@ -282,9 +282,13 @@ fn person(state: &State, caller: &Caller, rule: &Rule) -> Result<Option<User>, S
         return Ok(None);
     }
     let person = authz::find(state, proof).ok_or_else(|| {
-        Status::unauthenticated(
-            "unknown or revoked user token or certificate: ask an admin for a new one (`shoal user create`)",
-        )
+        let cause = match authz::is_expired(state, proof) {
+            true => "the user's token has expired",
+            false => "unknown or revoked user token or certificate",
+        };
+        Status::unauthenticated(format!(
+            "{cause}: ask an admin for a new token (`shoal user token --rotate`)"
+        ))
     })?;
     check_person(rule, person).map_err(|error| Status::permission_denied(error.to_string()))?;
     Ok(Some(person.clone()))

@@ -1,4 +1,4 @@
-//! Closes a user's open streams (process output, logs, events) when the user is removed.
+//! Closes a user's open streams (process output, logs, events) when their token is revoked or expires.
 
 use bytes::Bytes;
 use http::{HeaderMap, Response};
@@ -64,7 +64,7 @@ impl http_body::Body for WhileKnown {
         self.answer = Body::empty();
         let mut trailers = HeaderMap::new();
         Status::unauthenticated(
-            "stream closed: the user was removed from the cluster and their token revoked",
+            "stream closed: the user was removed from the cluster, or their token has expired or was rotated",
         )
         .add_header(&mut trailers)?;
         Poll::Ready(Some(Ok(Frame::trailers(trailers))))
@@ -91,7 +91,9 @@ mod tests {
             name: "eve".parse().unwrap(),
             level: UserRole::Viewer,
             stacks: Default::default(),
+            stack_prefixes: Default::default(),
             token: TokenDigest([7; 32]),
+            expiry: None,
             created_at: Timestamp(0),
         };
         harness.edit_cluster(|cluster| drop(cluster.people.insert(EVE, eve.clone())));

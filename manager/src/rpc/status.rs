@@ -160,9 +160,10 @@ pub fn of_person(error: PersonError) -> Status {
     match error {
         PersonError::NameTaken(_) => Status::already_exists(error.to_string()),
         PersonError::NotFound(_) => Status::not_found(error.to_string()),
-        PersonError::TooMany | PersonError::NeedsUpgrade(_) | PersonError::NoCluster => {
-            Status::failed_precondition(error.to_string())
-        }
+        PersonError::TooMany
+        | PersonError::Unsupported
+        | PersonError::NeedsUpgrade(_)
+        | PersonError::NoCluster => Status::failed_precondition(error.to_string()),
     }
 }
 

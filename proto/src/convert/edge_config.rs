@@ -105,6 +105,7 @@ impl From<&EdgeService> for wire::EdgeService {
             id: service.id.to_string(),
             name: service.name.clone(),
             wakes: service.wakes,
+            is_updating: service.is_updating,
             canary: service.canary.map(|canary| wire::EdgeCanary {
                 task_version: canary.task_version,
                 weight_percent: canary.weight.into(),
@@ -125,6 +126,7 @@ impl TryFrom<wire::EdgeService> for EdgeService {
             id: well_formed("id", wire.id.parse())?,
             name: wire.name,
             wakes: wire.wakes,
+            is_updating: wire.is_updating,
             canary: canary.transpose()?,
         })
     }

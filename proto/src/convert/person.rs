@@ -25,17 +25,23 @@ impl From<&User> for wire::User {
         wire::User {
             id: person.id.to_string(),
             created_at: person.created_at.0,
+            expires_at: person.expiry.map(|expiry| expiry.at.0),
             spec: Some(wire::UserSpec {
                 name: person.name.to_string(),
                 level: wire::Level::from(person.level).into(),
-                stacks: person.stacks.iter().map(ToString::to_string).collect(),
+                stacks: person.stack_patterns(),
             }),
         }
     }
 }
 
 impl wire::UserSpec {
-    /// Who is to be added: their name, what they may do, and to which stacks.
+    /// Returns the valid prefixes of the stacks that are given as `PREFIX*`.
+    pub fn stack_prefixes(&self) -> BTreeSet<Name> {
+        self.stacks.iter().filter_map(|stack| stack.strip_suffix('*')?.parse().ok()).collect()
+    }
+
+    /// Validates the user's name, role and stacks. The stacks include the [prefixes](Self::stack_prefixes).
     pub fn read(self) -> Result<(Name, UserRole, BTreeSet<Name>), Problems> {
         let mut problems = Problems::default();
         let level = match self.level() {
@@ -54,7 +60,14 @@ impl wire::UserSpec {
             problems.add("--stack", "the admin role applies to the whole cluster: use operator");
         }
         let name = problems.take("NAME", self.name.parse::<Name>());
-        let stacks = problems.take_all("--stack", self.stacks.iter().map(|stack| stack.parse::<Name>()));
+        let parse = |stack: &String| {
+            let parsed = stack.strip_suffix('*').unwrap_or(stack).parse::<Name>();
+            parsed.map_err(|error| match stack.contains('*') {
+                true => "a pattern must be a valid name followed by one `*`, such as 'shop-pr-*'".to_owned(),
+                false => error.to_string(),
+            })
+        };
+        let stacks = problems.take_all("--stack", self.stacks.iter().map(parse));
         match (name, level) {
             (Some(name), Some(level)) => problems.finish((name, level, stacks.into_iter().collect())),
             _ => Err(problems),
@@ -77,6 +90,9 @@ mod tests {
         assert_eq!(read, ("eve".parse().unwrap(), UserRole::Operator, [("shop".parse().unwrap())].into()));
         let wrong = spec("e v", wire::Level::Unspecified, &["a/b"]).read().unwrap_err();
         assert_eq!(wrong.0.len(), 3, "{wrong}");
+        let pattern = spec("ci", wire::Level::Operator, &["pr-*"]);
+        assert_eq!(pattern.stack_prefixes(), pattern.clone().read().unwrap().2);
+        assert_eq!(spec("ci", wire::Level::Operator, &["*", "a*b", "a**"]).read().unwrap_err().0.len(), 3);
         assert!(spec("eve", wire::Level::Admin, &["shop"]).read().is_err());
     }
 }

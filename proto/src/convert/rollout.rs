@@ -34,6 +34,7 @@ impl From<&RolloutConfig> for wire::RolloutConfig {
             canary: config.canary,
             canary_weight: config.canary_weight.map(u32::from),
             max_error_rise: config.max_error_rise.map(u32::from),
+            order_is_default: config.order_is_default,
         }
     }
 }
@@ -144,6 +145,7 @@ pub(super) fn config(
         ),
         max_failure_ratio: wire.max_failure_ratio,
         order: order(direction, wire.order, problems),
+        order_is_default: wire.order_is_default,
     }
 }
 

@@ -71,6 +71,7 @@ pub fn present_service(service: &Service) -> wire::Service {
         running_tasks: 0,
         desired_tasks: 0,
         completed_replicas: 0,
+        warnings: Vec::new(),
         vips: service
             .vips
             .iter()

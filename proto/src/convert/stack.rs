@@ -58,6 +58,7 @@ impl From<&Stack> for wire::Stack {
             spec: Some(stack.spec.as_ref().into()),
             waiting: stack.waiting.iter().map(ToString::to_string).collect(),
             removing: stack.removing,
+            expires_at: stack.ttl.as_ref().map(|ttl| ttl.expires_at.0),
             ..Default::default()
         }
     }

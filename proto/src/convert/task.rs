@@ -41,6 +41,7 @@ pub fn task_in_brief(task: &Task) -> wire::Task {
         generic: generic_resource::to_wire(&task.generic),
         job_iteration: 0,
         moved: task.moved.as_deref().map(wire::Moved::from),
+        required_volumes: task.required_volumes.to_vec(),
         registry_login: None,
     }
 }
@@ -78,6 +79,7 @@ impl From<Option<TaskReason>> for wire::TaskReason {
             Some(TaskReason::PullFailed) => Self::PullFailed,
             Some(TaskReason::WaitingForTask) => Self::WaitingForTask,
             Some(TaskReason::ConnectFailed) => Self::ConnectFailed,
+            Some(TaskReason::NotListening) => Self::NotListening,
         }
     }
 }
@@ -90,6 +92,7 @@ impl From<wire::TaskReason> for Option<TaskReason> {
             wire::TaskReason::PullFailed => Some(TaskReason::PullFailed),
             wire::TaskReason::WaitingForTask => Some(TaskReason::WaitingForTask),
             wire::TaskReason::ConnectFailed => Some(TaskReason::ConnectFailed),
+            wire::TaskReason::NotListening => Some(TaskReason::NotListening),
         }
     }
 }
@@ -126,7 +129,9 @@ impl TryFrom<wire::Task> for Task {
             preempted_by: wire.preempted_by.map(TryInto::try_into).transpose()?.map(Box::new),
             connections: wire.connections.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             generic: generic_resource::from_wire(wire.generic)?.into(),
+            required_volumes: wire.required_volumes.into(),
             moved: wire.moved.map(|moved| moved.try_into().map(Box::new)).transpose()?,
+            preflight: false,
         };
         Ok(Task {
             id: well_formed("id", wire.id.parse())?,

@@ -60,6 +60,9 @@ pub const REASONS_LEVEL: u32 = 13;
 /// First level with volume records, bindings to host paths, and project files.
 pub const VOLUMES_LEVEL: u32 = 13;
 
+/// First level with releases.
+pub const RELEASES_LEVEL: u32 = 13;
+
 pub use unreleased_levels::*;
 
 /// Levels of features that predate the first release, which has level 7.

@@ -157,6 +157,8 @@ pub struct EdgeService {
     pub name: String,
     /// Whether requests wait for a task while there is none.
     pub wakes: bool,
+    /// Whether its tasks are being replaced, so that requests wait briefly while there is none.
+    pub is_updating: bool,
     /// Its weighted canaries, during an update that has them.
     pub canary: Option<EdgeCanary>,
 }

@@ -1,8 +1,18 @@
 //! Jobs: services whose tasks are to complete, not to run for ever.
 
-use super::Timestamp;
+use super::{ServiceSpec, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+
+/// The label of a job that `service run` created. Its value is the name of the source service.
+pub const ONE_OFF_LABEL: &str = "shoal.one-off";
+
+impl ServiceSpec {
+    /// Returns whether this is a one-off job, whose task runs only while a client is attached.
+    pub fn is_one_off(&self) -> bool {
+        self.job.ttl.is_some() && self.labels.contains_key(ONE_OFF_LABEL)
+    }
+}
 
 /// What bounds a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]

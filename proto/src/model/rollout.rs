@@ -33,6 +33,9 @@ pub struct RolloutConfig {
     /// fails. `None` is [`MAX_ERROR_RISE`]. Only of updates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_error_rise: Option<u8>,
+    /// Whether the order is start-first by default. It then falls back to stop-first where no node has capacity for both tasks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub order_is_default: bool,
 }
 
 /// The default of [`RolloutConfig::max_error_rise`].
@@ -56,6 +59,7 @@ impl Default for RolloutConfig {
             canary: 0,
             canary_weight: None,
             max_error_rise: None,
+            order_is_default: false,
         }
     }
 }
@@ -159,16 +163,21 @@ pub struct Rollout {
     /// Since when it waits for the service's disruption budget, if it does.
     #[serde(default)]
     pub stuck_since: Option<Timestamp>,
-    /// Why it failed, if a later decision depends on that. Read it with [`crate::legacy_errors::rollout_reason`].
+    /// Why it stopped, if a later decision depends on that. Read it with [`crate::legacy_errors::rollout_reason`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<RolloutReason>,
+    /// Whether the 5xx check expects more responses of the new tasks, which extends the monitor period.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_responses: bool,
 }
 
-/// Why a rollout failed. It is stored, so a new variant needs a new feature level.
+/// Why a rollout stopped. It is stored, so a new variant needs a new feature level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RolloutReason {
     /// An image pull failed, or did not finish within the progress deadline.
     PullFailed,
+    /// A user paused it.
+    PausedByUser,
 }
 
 /// What has become of the slots of a rollout.

@@ -12,6 +12,9 @@ use std::{
 /// The label that says which stack something belongs to. It is docker's, so that its tools find their way.
 pub const STACK_LABEL: &str = "com.docker.stack.namespace";
 
+/// The label of a `pre_start` step. Its value is the name of the service that it prepares.
+pub const PRE_START_LABEL: &str = "shoal.pre-start-of";
+
 /// The stack that something with these labels belongs to.
 pub fn stack_of(labels: &BTreeMap<String, String>) -> Option<&str> {
     labels.get(STACK_LABEL).map(String::as_str)
@@ -39,7 +42,7 @@ pub struct StackService {
     pub spec: ServiceSpec,
     /// Whether no number of tasks was asked for: a service that is there already keeps the one it has.
     pub keep_scale: bool,
-    /// What must have come how far before it is started for the first time.
+    /// The conditions for its first start, and for its update in a release.
     pub depends_on: Vec<StackDependency>,
     /// Whether nothing was said of its schedule being suspended: one that is stays so.
     #[serde(default)]
@@ -66,6 +69,19 @@ pub enum StackCondition {
     Completed,
 }
 
+/// The time to live of a stack.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StackTtl {
+    /// The time from each deployment to the removal.
+    pub duration_ms: u64,
+    /// When the removal is due.
+    pub expires_at: Timestamp,
+    /// The volumes that did not exist when the stack first mounted them.
+    pub volumes: BTreeSet<String>,
+    /// When the leader started the removal. Unset if a user removed the stack, which keeps the volumes.
+    pub removed_at: Option<Timestamp>,
+}
+
 /// A stack as the managers hold it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Stack {
@@ -77,7 +93,7 @@ pub struct Stack {
     pub created_at: Timestamp,
     /// When its spec last changed.
     pub updated_at: Timestamp,
-    /// What the user asked for.
+    /// The applied spec. A service whose update waits or was withdrawn has its earlier entry.
     pub spec: Arc<StackSpec>,
     /// Services that are not started yet, because of what they depend on.
     pub waiting: BTreeSet<ServiceId>,
@@ -91,4 +107,7 @@ pub struct Stack {
     /// Whether `spec` has the kernel options of the Compose files. Below feature level 13 they are dropped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub records_kernel_options: bool,
+    /// Its time to live; `None` if it is permanent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<StackTtl>,
 }

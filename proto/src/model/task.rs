@@ -71,6 +71,12 @@ pub struct TaskExtras {
     /// Why it took the place of the one before it, if that was moved to spread tasks better.
     #[serde(default)]
     pub moved: Option<Box<Moved>>,
+    /// Whether it only checks that its slot's replacement could start. Such a task never runs, and is not marked in the API.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub preflight: bool,
+    /// The volumes that earlier tasks have used on its node. If one has vanished, the node rejects the task.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub required_volumes: SparseBox<Vec<String>>,
 }
 
 /// Former name of [`TaskExtras`].
@@ -84,6 +90,8 @@ impl Empty for TaskExtras {
         connections: SparseBox::none(),
         generic: SparseBox::none(),
         moved: None,
+        preflight: false,
+        required_volumes: SparseBox::none(),
     };
 }
 
@@ -99,6 +107,16 @@ impl Task {
     /// Whether it is meant to run and has not ended.
     pub fn is_runnable(&self) -> bool {
         self.desired <= DesiredState::Running && !self.status.state.is_terminal()
+    }
+
+    /// Whether it is a preflight task that has neither ended nor been removed.
+    pub fn is_active_preflight(&self) -> bool {
+        self.preflight && self.desired == DesiredState::Shutdown && !self.status.state.is_terminal()
+    }
+
+    /// Returns the desired state that its node is sent.
+    pub fn desired_on_node(&self) -> DesiredState {
+        if self.is_active_preflight() { DesiredState::Ready } else { self.desired }
     }
 
     /// The container's name: `SERVICE.SLOT.TASK`.
@@ -177,6 +195,8 @@ pub enum TaskReason {
     WaitingForTask,
     /// The node failed to change the container's network connections, and is retrying.
     ConnectFailed,
+    /// The container does not listen on a port of its routes yet, or failed before it did.
+    NotListening,
 }
 
 /// How many lines of a task that failed are kept.

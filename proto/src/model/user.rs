@@ -2,7 +2,7 @@
 
 use super::{Name, PersonId, Timestamp};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, fmt, str::FromStr};
+use std::{collections::BTreeSet, fmt, str::FromStr, time::Duration};
 
 /// Someone who works with the cluster from elsewhere than a manager's own socket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +19,50 @@ pub struct User {
     pub token: TokenDigest,
     /// When they were added.
     pub created_at: Timestamp,
+    /// The members of `stacks` that were given as `PREFIX*`, and so also match longer names.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub stack_prefixes: BTreeSet<Name>,
+    /// The expiry of the token, which also ends the user's certificates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiry: Option<TokenExpiry>,
+}
+
+impl User {
+    /// Returns whether a stack is one of those that the user is limited to. It is false for a user without a limit.
+    pub fn has_stack(&self, stack: &str) -> bool {
+        self.stacks.iter().any(|own| own.as_str() == stack)
+            || self.stack_prefixes.iter().any(|prefix| stack.starts_with(prefix.as_str()))
+    }
+
+    /// Returns the user's stacks as `NAME` or `PREFIX*`.
+    pub fn stack_patterns(&self) -> Vec<String> {
+        let suffix = |stack: &Name| if self.stack_prefixes.contains(stack) { "*" } else { "" };
+        self.stacks.iter().map(|stack| format!("{stack}{}", suffix(stack))).collect()
+    }
+
+    /// Returns whether the leader has recorded the token's expiry.
+    pub fn is_expired(&self) -> bool {
+        self.expiry.is_some_and(|expiry| expiry.is_reached)
+    }
+}
+
+/// The end of a token's validity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenExpiry {
+    /// The lifetime, which the next token inherits.
+    pub lifetime_ms: u64,
+    /// When it ends.
+    pub at: Timestamp,
+    /// Set by the leader once `at` has passed, so that all managers agree whatever their clocks show.
+    pub is_reached: bool,
+}
+
+impl TokenExpiry {
+    /// Returns the expiry of a token that is issued now. A lifetime of 0 is unlimited.
+    pub fn after(lifetime_ms: u64, now: Timestamp) -> Option<Self> {
+        let at = now + Duration::from_millis(lifetime_ms);
+        (lifetime_ms > 0).then_some(Self { lifetime_ms, at, is_reached: false })
+    }
 }
 
 /// Former name of [`User`].

@@ -153,8 +153,9 @@ pub fn edge_site() -> impl Strategy<Value = EdgeSite> {
 pub fn edge_service() -> impl Strategy<Value = EdgeService> {
     let canary =
         (any::<u64>(), 0..=100u8).prop_map(|(task_version, weight)| EdgeCanary { task_version, weight });
-    (id(), "[a-z]{1,8}", any::<bool>(), option::of(canary))
-        .prop_map(|(id, name, wakes, canary)| EdgeService { id, name, wakes, canary })
+    (id(), "[a-z]{1,8}", any::<bool>(), any::<bool>(), option::of(canary)).prop_map(
+        |(id, name, wakes, is_updating, canary)| EdgeService { id, name, wakes, is_updating, canary },
+    )
 }
 
 fn acme_spec() -> impl Strategy<Value = AcmeSpec> {

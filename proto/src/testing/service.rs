@@ -276,6 +276,7 @@ fn rollout_config(actions: &'static [FailureAction]) -> impl Strategy<Value = Ro
                 canary,
                 canary_weight: None,
                 max_error_rise: None,
+                order_is_default: false,
             }
         },
     )

@@ -46,6 +46,8 @@ pub fn task() -> impl Strategy<Value = Task> {
                 connections: Default::default(),
                 generic: generic.into(),
                 moved,
+                preflight: false,
+                required_volumes: Default::default(),
             }
             .into(),
         },
@@ -60,6 +62,7 @@ pub fn task_status() -> impl Strategy<Value = TaskStatus> {
         TaskReason::PullFailed,
         TaskReason::WaitingForTask,
         TaskReason::ConnectFailed,
+        TaskReason::NotListening,
     ];
     let ended = (option::of("\\PC{1,20}"), option::of(exit), option::of(select(reasons)));
     let health = ("\\PC{0,20}", any::<u64>(), any::<bool>());

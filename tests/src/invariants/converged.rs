@@ -71,7 +71,9 @@ pub(super) fn is_restless(task: &Task) -> bool {
 /// Whether something of the service can't come to rest: its moves and rollouts wait for that. So they do for a slot that was
 /// given up, if it uses the disruption budget up.
 pub(super) fn is_held_up(state: &State, service: &Service) -> bool {
-    let waits = |task: &Task| task.is_runnable() && task.status.state == TaskState::Pending;
+    let waits = |task: &Task| {
+        (task.is_runnable() || task.is_active_preflight()) && task.status.state == TaskState::Pending
+    };
     let gave_up = service.restarts.values().any(|history| history.given_up.is_some());
     !lasts(&service.spec)
         || (service.spec.min_available.is_some() && gave_up)

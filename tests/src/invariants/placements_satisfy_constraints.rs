@@ -13,6 +13,10 @@ use proto::model::{Node, Task};
 /// Looks at a task that a leader places on a node, and at the state just before that.
 pub(super) fn check(state: &State, task: &Task, node: &Node, liveness: &Liveness) -> Kept {
     let is_there = liveness.is_connected(node.id);
+    // A preflight task has no placement rules, and never runs.
+    if task.preflight && is_there {
+        return Ok(());
+    }
     let why = if is_there { oracle::unfit(state, node, task, &|_| false) } else { Some("is not there") };
     match why {
         Some(why) => {

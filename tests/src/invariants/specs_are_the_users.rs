@@ -141,8 +141,9 @@ fn scaled_by_hand(spec: &ServiceSpec) -> Option<Autoscale> {
 
 fn made_for(step: &Step<'_>, task: &Task) -> Kept {
     let service = step.after.service(task.service);
-    let of_present =
-        |service: &Service| service.spec == task.spec && service.task_version == task.task_version;
+    let of_present = |service: &Service| {
+        (task.preflight || service.spec == task.spec) && service.task_version == task.task_version
+    };
     let of_before = |service: &Service| {
         let before = of_run(service).or(before_canaries(service, task.slot));
         before.is_some_and(|before| before.spec == task.spec && before.task_version == task.task_version)

@@ -29,7 +29,7 @@ pub(super) fn check(state: &State, task: &Task, node: &Node, liveness: &Liveness
     let has_failed = |it: &Task| matches!(it.status.state, TaskState::Failed | TaskState::Rejected);
     let is_free =
         matches!(task.slot, SlotKey::Replica(_)) && task.moved.is_none() && !volumes::has_data(&task.spec);
-    if !is_free || state.tasks_of(task.service).any(|it| has_failed(it)) {
+    if !is_free || task.preflight || state.tasks_of(task.service).any(|it| has_failed(it)) {
         return Ok(());
     }
     match oracle::best(state, task, |id| liveness.is_connected(id)) {

@@ -46,7 +46,8 @@ fn context(cluster: &TestCluster, instructions: &str) -> Result<String> {
 /// Returns whether the build succeeded, and its progress output.
 fn build(cluster: &TestCluster, instructions: &str, options: &[&str]) -> Result<(bool, String)> {
     let context = context(cluster, instructions)?;
-    let output = cluster.run("m1", &[&["build", "-t", "built:1", &context], options].concat())?;
+    let output =
+        cluster.run("m1", &[&["build", "--progress=plain", "-t", "built:1", &context], options].concat())?;
     Ok((output.status.success(), String::from_utf8(output.stderr)?))
 }
 
@@ -121,12 +122,14 @@ fn add_fetches_urls_and_git_repositories() -> Result<()> {
         "mkdir -p www && cd www && echo downloaded >file.txt && busybox touch -d @1000000000 file.txt
         commit() { git add -A && git -c user.name=a -c user.email=a@example.test commit -qm a; }
         git init -q lib.git && cd lib.git && echo library >name && commit && cd ..
+        git init -q --object-format=sha256 new.git && cd new.git && echo new >name && commit && cd ..
         git init -q app.git && cd app.git && mkdir docs && echo first >docs/page
         git -c protocol.file.allow=always submodule -q add ../lib.git lib && commit && git tag v1
         echo second >docs/page && commit && git rev-parse v1";
     let created = Command::new("sh").args(["-ec", script]).current_dir(cluster.dir()).output()?;
     ensure!(created.status.success(), "{}", String::from_utf8_lossy(&created.stderr));
     let commit = String::from_utf8(created.stdout)?;
+    let pinned = format!("ADD git://server/app.git#{} /e", commit.trim());
     let commit = commit.get(..12).context("no commit")?;
     let http = Server::start(&cluster, 8000, "busybox httpd -f -p 8000 -h www")?;
     let git = Server::start(
@@ -139,7 +142,10 @@ fn add_fetches_urls_and_git_repositories() -> Result<()> {
         "ADD http://server:8000/file.txt /a/
 ADD git://server/app.git /b
 ADD --checksum={commit} git://server/app.git#v1:docs /c
-ADD --keep-git-dir=true git://server/app.git#v1 /d"
+ADD --keep-git-dir=true git://server/app.git#v1 /d
+{pinned}
+ADD git://server/new.git /f
+RUN grep -q new /f/name"
     );
     let (is_built, progress) = build(&cluster, &instructions, &[ADD_HOST])?;
     ensure!(is_built, "{progress}");
@@ -164,5 +170,7 @@ ADD --keep-git-dir=true git://server/app.git#v1 /d"
         ensure!(!is_built && progress.contains(reason), "{instruction}: {progress}");
     }
     drop((http, git));
+    let (is_built, progress) = build(&cluster, &pinned, &[ADD_HOST])?;
+    ensure!(is_built, "a cached commit needs no server: {progress}");
     cluster.finish()
 }

@@ -6,7 +6,7 @@ use std::{
     io::{BufRead, BufReader},
     path::{Path, PathBuf},
     process::Command,
-    time::UNIX_EPOCH,
+    time::{Duration, UNIX_EPOCH},
 };
 use tests::{
     cluster::{SOON, TestCluster},
@@ -37,7 +37,9 @@ impl Build {
     fn run(cluster: &TestCluster, context: &Path, options: &[&str]) -> Result<Self> {
         let id_file = cluster.dir().join("id").display().to_string();
         let context = context.display().to_string();
-        let args = [&["build", "-t", "built:1", "--iidfile", &id_file, &context], options].concat();
+        let args =
+            [&["build", "--progress=plain", "-t", "built:1", "--iidfile", &id_file, &context], options]
+                .concat();
         let output = cluster.run("m1", &args)?;
         let progress = String::from_utf8(output.stderr)?;
         ensure!(output.status.success(), "{progress}");
@@ -153,6 +155,16 @@ FROM test:1 AS seeded
 RUN --mount=type=cache,target=/c,from=seed,source=/seed cat /c/seed > /copy
 ";
 
+const MOUNTED: &str = "\
+FROM test:1 AS make
+WORKDIR /out
+WORKDIR /src
+RUN --mount=type=bind,source=seed,target=/seed busybox stat -c %y /seed >/out/time
+RUN --mount=type=bind cat seed /proc/sys/kernel/hostname >/out/code && busybox ln /out/code /out/link
+FROM scratch
+COPY --from=make /out /
+";
+
 #[test]
 fn records_that_stages_share_stay_valid() -> Result<()> {
     let cluster = TestCluster::start(1, 0)?;
@@ -166,6 +178,18 @@ fn records_that_stages_share_stay_valid() -> Result<()> {
         write_context(&cluster, &[("Dockerfile", SHARED), ("seed", seed)])?;
         Build::run(&cluster, &context, &[])?;
         assert_eq!(cluster.shoal(&["run", "--rm", "built:1", "cat", "/copy"])?, seed);
+    }
+
+    // A reverted file has its new time in a bind mount. Each output replaces the previous one.
+    let output = cluster.dir().join("output");
+    for (commit, code) in [(1, "good"), (2, "bad"), (3, "good")] {
+        write_context(&cluster, &[("Dockerfile", MOUNTED), ("seed", code)])?;
+        File::open(context.join("seed"))?.set_modified(UNIX_EPOCH + Duration::from_millis(commit))?;
+        let hostname = format!("--build-arg=BUILDKIT_SANDBOX_HOSTNAME=host{commit}");
+        Build::run(&cluster, &context, &[&hostname, "-o", &output.display().to_string()])?;
+        assert_eq!(fs::read_to_string(output.join("link"))?, format!("{code}host{commit}\n"));
+        let time = fs::read_to_string(output.join("time"))?;
+        assert!(time.contains(&format!("00:00:00.00{commit}")), "{time}");
     }
     cluster.finish()
 }
@@ -210,7 +234,8 @@ fn builds_from_stdin_run_in_parallel_fail_and_are_canceled() -> Result<()> {
         &cluster,
         &[("Dockerfile", "FROM piped:1\nRUN touch /a; echo $((6 * 7)) running; sleep 1000000\n")],
     )?;
-    let mut child = cluster.spawn("m1", &["build", "-t", "piped:1", &context.display().to_string()])?;
+    let mut child = cluster
+        .spawn("m1", &["build", "--progress=plain", "-t", "piped:1", &context.display().to_string()])?;
     let mut progress = BufReader::new(child.stderr.take().context("no pipe")?).lines();
     ensure!(
         progress.by_ref().map_while(Result::ok).any(|line| line.ends_with("42 running")),

@@ -87,15 +87,28 @@ fn images_are_pushed_pulled_followed_listed_and_removed() -> Result<()> {
     ensure!(list("{{.Tag}}")? == "<none>\n<none>\n", "the service and its revision keep their images");
     ensure!(cluster.refused(&["image", "rm", "--cluster", APP])?.contains("is not in the cluster"));
 
-    // A published tag is not pinned, and a manager that lacks it does not ask Docker Hub.
+    // A published tag is pinned, and a manager that lacks it does not ask Docker Hub.
     cluster.shoal(&["image", "load", "-i", &archive(&cluster, "local:1", 3)?])?;
     for node in ["m1", "m2"] {
         let stderr = warnings(&cluster, node, &format!("service create -q --name {node} local:1"))?;
-        ensure!(stderr.is_empty() && image_of(&cluster, node)? == "local:1", "{node}: {stderr}");
+        ensure!(
+            stderr.is_empty() && image_of(&cluster, node)?.starts_with("local:1@sha256:"),
+            "{node}: {stderr}"
+        );
     }
+    warnings(&cluster, "m1", "service create -q --no-resolve-image --name unpinned local:1")?;
+    let tasks = cluster.running("unpinned")?;
+    warnings(&cluster, "m1", "service update -q --image local:1 unpinned")?;
+    ensure!(cluster.running("unpinned")? == tasks, "the image that already ran replaced a task");
+
     cluster.shoal(&["image", "load", "-i", &archive(&cluster, "local:1", 4)?])?;
-    let stderr = warnings(&cluster, "m1", "service update -q --image local:1 m1")?;
-    ensure!(stderr.contains("shoal service update --force m1"), "{stderr}");
+    for (command, service, expected) in
+        [("update --image local:1", "m1", "4"), ("update --force", "m2", "4"), ("rollback", "m1", "3")]
+    {
+        warnings(&cluster, "m1", &format!("service {command} -q {service}"))?;
+        let version = cluster.shoal(&["exec", &format!("{service}.1"), "sh", "-c", "echo $VERSION"])?;
+        ensure!(version.trim() == expected, "{command}: {version}");
+    }
     cluster.finish()
 }
 

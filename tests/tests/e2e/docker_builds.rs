@@ -186,8 +186,12 @@ fn clients_with_buildx_build() -> Result<()> {
     let inspected = project.run("docker image inspect -f '{{.Id}} {{.Config.Labels.by}}' buildx:1")?;
     ensure!(inspected == format!("{} buildx\n", fs::read_to_string(project.path("id"))?), "{inspected}");
     project.check_failure("docker build")?;
-    let rejected = project.expect(false, "docker build --output ../out .")?;
-    ensure!(rejected.contains("output type \"local\" is not supported"), "{rejected}");
+    let files = "printf 'FROM scratch\\nCOPY name /a/b\\nCOPY name /a.txt\\n'";
+    for output in ["../out", "type=tar,dest=../out.tar"] {
+        project.run(&format!("{files} | docker build --output {output} -f - ."))?;
+    }
+    let exported = project.run("cat ../out/a/b ../out/a.txt && tar -xOf ../out.tar a/b")?;
+    ensure!(exported == "shoal".repeat(3), "{exported}");
     let checked = project.expect(false, "printf 'FROM test:1\\nCPOY a b\\n' | docker build --check -")?;
     ensure!(checked.contains("Dockerfile:2:1"), "{checked}");
 

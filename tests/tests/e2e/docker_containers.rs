@@ -106,7 +106,9 @@ fn dockers_client_shows_containers_and_waits_for_their_end() -> Result<()> {
 
         let format = "{{.ID}} {{.Image}} {{.Names}} {{.State}}";
         let listed = on("w1", &["ps", "--no-trunc", "--format", format])?;
-        ensure!(listed == format!("{task} test:1 app.1.{task} running\n"), "{listed}");
+        let format = "{{.Spec.TaskTemplate.ContainerSpec.Image}}";
+        let image = cluster.shoal(&["service", "inspect", "--format", format, "app"])?;
+        ensure!(listed == format!("{task} {} app.1.{task} running\n", image.trim()), "{listed}");
         ensure!(on("m1", &["ps", "-aq"])?.is_empty(), "each node shows its own");
         for node in ["w1", "m1"] {
             let format =

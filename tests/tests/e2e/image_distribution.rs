@@ -161,7 +161,11 @@ fn an_image_loaded_on_one_manager_runs_on_every_node() -> Result<()> {
     load(&cluster, follower, "app:1", "first")?;
     ensure!(shoal(&cluster, "w1", "image ls -q")?.is_empty(), "the nodes share an image store");
     ensure!(publications("app:1")?.is_empty(), "loading alone published the image");
-    shoal(&cluster, follower, "service create -d --name app --mode global --update-parallelism 0 app:1")?;
+    shoal(
+        &cluster,
+        follower,
+        "service create -d --no-resolve-image --name app --mode global --update-parallelism 0 app:1",
+    )?;
     await_versions(&cluster, leader, "app", &everywhere(&cluster, "first"))?;
     shoal(&cluster, follower, "service update -d --label-add unchanged=image app")?;
     let records = publications("app:1")?;
@@ -178,6 +182,10 @@ fn an_image_loaded_on_one_manager_runs_on_every_node() -> Result<()> {
     let warning = "the image loaded on this node differs from the cluster's";
     cluster.wait_until("w1 warns of its image", SOON, || has_logged(&cluster, "w1", warning))?;
     ensure!(!has_logged(&cluster, "w2", warning)? && !has_logged(&cluster, follower, warning)?);
+
+    // A pinned tag overrides the node's own image.
+    shoal(&cluster, follower, "service update -d --force --image app:1 app")?;
+    await_versions(&cluster, leader, "app", &everywhere(&cluster, "second"))?;
 
     // A worker's image stays on that worker.
     let local = "shoal.internal/local:1";
@@ -306,6 +314,9 @@ fn the_cluster_pulls_an_external_image_once_and_shares_it_only_with_the_same_cre
     refused(&cluster, &create, "cannot verify your access")?;
     with_credentials(&format!("registry login {host}"))?;
     done(&cluster, &create)?;
+    done(&cluster, &format!("-c stan service update -d --image {host}/private:1 shop_app"))?;
+    let inspect = "service inspect --format {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_app";
+    ensure!(shoal(&cluster, "m1", inspect)? == pinned, "the tag was not pinned through a context");
     refused(
         &cluster,
         &format!("-c stan service update -d --image {host}/absent:1 shop_app"),

@@ -1,7 +1,11 @@
 //! Jobs end to end: tasks that complete, some at a time, again with each update, and what bounds them.
 
-use anyhow::{Result, ensure};
-use tests::cluster::{SOON, TestCluster};
+use anyhow::{Context, Result, ensure};
+use std::io::Read;
+use tests::{
+    cluster::{SOON, TestCluster},
+    typed::with_input,
+};
 
 /// Creates a job and leaves it to itself.
 fn create(cluster: &TestCluster, name: &str, options: &str, script: &str) -> Result<()> {
@@ -70,6 +74,9 @@ fn a_job_completes_in_each_slot_and_runs_anew_with_each_update() -> Result<()> {
     let said = cluster.shoal(&["service", "logs", "--raw", "count"])?;
     ensure!(said.matches("slot 1").count() == 2, "the output of the run before is there: {said}");
 
+    let output = cluster.shoal(&["job", "start", "--wait", "count"])?;
+    ensure!(output.lines().count() == 2 && output.contains("slot 1"), "only this run is printed: {output}");
+
     // One completes on each node, and on one that is there again later.
     cluster.shoal(&["node", "update", "--availability", "drain", "w1"])?;
     create(&cluster, "everywhere", "--mode global-job", "true")?;
@@ -80,7 +87,47 @@ fn a_job_completes_in_each_slot_and_runs_anew_with_each_update() -> Result<()> {
         let states = states(&cluster, "everywhere")?;
         Ok(states.len() == 2 && states.iter().all(|state| state.ends_with("Complete Complete")))
     })?;
+    steps_and_one_off_commands_share_a_services_data(&cluster)?;
     cluster.finish()
+}
+
+const PRE_START: &str = "
+services:
+  web:
+    image: test:1
+    command: [sh, -c, 'echo web >> /data/log; exec sleep 1000']
+    stop_signal: SIGKILL
+    environment: {WORD: one}
+    volumes: ['data:/data']
+    pre_start:
+      - command: [sh, -c, 'echo $$WORD >> /data/log']
+      - {command: [sh, -c, 'echo $$WORD >> /data/log'], environment: [WORD=two]}
+volumes: {data: {}}
+";
+
+fn steps_and_one_off_commands_share_a_services_data(cluster: &TestCluster) -> Result<()> {
+    let file = cluster.dir().join("pre-start.yaml");
+    std::fs::write(&file, PRE_START)?;
+    cluster.shoal(&["stack", "deploy", "-c", &file.display().to_string(), "shop"])?;
+    cluster.wait_until("the steps and the service have written in order", SOON, || {
+        Ok(cluster.shoal(&["service", "run", "-w", "/data", "shop_web", "cat", "log"])? == "one\ntwo\nweb\n")
+    })?;
+
+    let piped =
+        ["service", "run", "-i", "-e", "A={{a}}", "shop_web", "sh", "-c", "cat; echo $WORD $A; exit 7"];
+    let output = with_input(cluster.spawn_with_input("m1", &piped)?, b"input ".to_vec())?;
+    ensure!(output.status.code() == Some(7) && output.stdout == b"input one {{a}}\n", "{output:?}");
+    cluster.shoal(&["service", "run", "-t", "--entrypoint", "test -t", "shop_web", "1"])?;
+    let missing = cluster.run("m1", &["service", "run", "shop_web", "missing"])?;
+    ensure!(missing.status.code() == Some(127), "{missing:?}");
+
+    let mut client = cluster.spawn("m1", &["service", "run", "shop_web", "sh", "-c", "echo; sleep 1000"])?;
+    client.stdout.as_mut().context("the client has no stdout")?.read_exact(&mut [0])?;
+    client.kill()?;
+    client.wait()?;
+    cluster.wait_until("no one-off job is left", SOON, || {
+        Ok(!cluster.shoal(&["service", "ls"])?.contains("-run-"))
+    })
 }
 
 #[test]
@@ -129,6 +176,7 @@ fn a_command_is_run_to_its_end_with_its_output_and_its_code() -> Result<()> {
     let bad = run("--detach=false", "echo before; exit 7")?;
     ensure!(bad.status.code() == Some(7) && text(&bad.stdout) == "before\n", "{bad:?}");
     ensure!(text(&bad.stderr).contains("the restart policy allows no more restarts"), "{bad:?}");
+    ensure!(!text(&bad.stderr).contains("service ps"), "the job is removed: {bad:?}");
     cluster
         .wait_until("both are removed", SOON, || Ok(cluster.shoal(&["service", "ls", "-q"])?.is_empty()))?;
 

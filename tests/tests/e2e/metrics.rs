@@ -88,7 +88,9 @@ fn prometheus_finds_the_cluster_on_managers_and_containers_where_they_run() -> R
     ensure!(value(&of_manager, "machine_memory_bytes", &[])? > 1e8);
     ensure!(value(&of_manager, "engine_daemon_engine_info", &[])? == 1.0);
 
-    let of = ["container_label_com_docker_swarm_service_name=\"busy\"", "image=\"test:1\""];
+    let format = "image=\"{{.Spec.TaskTemplate.ContainerSpec.Image}}\"";
+    let image = cluster.shoal(&["service", "inspect", "--format", format, "busy"])?;
+    let of = ["container_label_com_docker_swarm_service_name=\"busy\"", image.trim()];
     let used = |name| value(&ask(&cluster, "w1", "GET /metrics")?, name, &of);
     cluster.wait_until("it has written and eaten", SOON, || {
         Ok(cluster.shoal(&["service", "logs", "busy"])?.contains("ready"))

@@ -70,7 +70,7 @@ fn an_update_is_paused_resumed_cancelled_and_any_revision_comes_back() -> Result
     let has_image = |fields: &str| fields.split(", ").any(|field| field == "image");
     ensure!(changed.lines().map(has_image).eq([true, true, false]), "{changed}");
     let second = cluster.shoal(&["service", "history", "--revision", "2", "web"])?;
-    ensure!(second.contains("\"Image\": \"example:2\""), "{second}");
+    ensure!(second.contains("\"Image\": \"example:2@sha256:"), "{second}");
 
     cluster.shoal(&["service", "scale", "-q", "web=2"])?;
     cluster.shoal(&["service", "rollback", "-q", "--to", "2", "web"])?;

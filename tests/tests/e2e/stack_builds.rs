@@ -143,8 +143,12 @@ fn services_share_builds_and_existing_images_are_not_built() -> Result<()> {
     let deployed = images()?;
     let [app, twin, user, named, existing, elsewhere] =
         deployed.first_chunk::<6>().context("six services")?;
-    ensure!(app.starts_with("shoal.internal/shop/app@") && twin == app && user == app, "{deployed:?}");
-    ensure!(named.starts_with("shoal.internal/shop/named@") && existing == "test:1" && elsewhere == "test:1");
+    ensure!(app.starts_with("shoal.internal/shop/app-twin@") && twin == app && user == app, "{deployed:?}");
+    ensure!(
+        named.starts_with("shoal.internal/shop/named@")
+            && existing.starts_with("test:1@")
+            && elsewhere == existing
+    );
     ensure!(cluster.shoal(&["exec", "shop_user.1", "cat", "/word"])? == "one two\n");
     ensure!(cluster.shoal(&["secret", "ls", "-q"])?.is_empty());
 
@@ -152,6 +156,14 @@ fn services_share_builds_and_existing_images_are_not_built() -> Result<()> {
 
     stack(&cluster, &project, &["deploy", "--no-build"])?;
     ensure!(images()? == deployed);
+
+    cluster.shoal(&["builder", "prune", "-f"])?;
+    // Secrets are not part of the source, so this only makes the result of the build differ.
+    fs::write(project.join("token.txt"), "three")?;
+    stack(&cluster, &project, &["deploy", "--build-arg", "WORD=one"])?;
+    ensure!(images()? == deployed, "a rebuild of the same source changed a service");
+    stack(&cluster, &project, &["deploy", "--no-cache", "--build-arg", "WORD=one"])?;
+    ensure!(cluster.shoal(&["exec", "shop_user.1", "cat", "/word"])? == "one three\n");
 
     let renamed = SERVICES.replace("named:1", "named:2").replace("a=b", "a=c");
     fs::write(project.join("compose.yaml"), renamed)?;

@@ -202,6 +202,13 @@ fn a_deployment_that_fails_says_why() -> Result<()> {
     for part in ["stack shop did not converge", "service shop_bad did not converge", "no licence"] {
         ensure!(said.contains(part), "no {part} in {said}");
     }
+    let logs = cluster.shoal(&["stack", "logs", "shop"])?;
+    ensure!(
+        logs.lines().any(|line| line.starts_with("shop_bad.1") && line.ends_with("no licence")),
+        "{logs}"
+    );
+    let history = cluster.shoal(&["stack", "history", "--format", "{{.Release}} {{.Outcome}}", "shop"])?;
+    ensure!(history.trim() == "1 failed", "{history}");
     let waits = cluster.shoal(&["stack", "ps", "--no-trunc", "--filter", "name=shop_waits", "shop"])?;
     ensure!(waits.contains("Pending"), "{waits}");
     let listed = cluster.shoal(&["stack", "ls"])?;

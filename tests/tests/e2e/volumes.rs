@@ -43,6 +43,15 @@ fn a_volume_stays_as_long_as_a_service_may_need_it() -> Result<()> {
     let pruned = cluster.ask_docker("w1", "POST /v1.41/volumes/prune", "")?;
     ensure!(pruned.contains(r#""VolumesDeleted":["scratch"]"#), "{pruned}");
     ensure!(cluster.shoal_on("w1", &["volume", "rm", "--force", "db"])? == "db\n");
+
+    for command in [
+        "service create -d --name split --replicas 2 --stop-signal KILL --mount source=files,target=/data test:1",
+        "service update -d --label-add a=b split",
+    ] {
+        let stderr = String::from_utf8(cluster.run("m1", &Vec::from_iter(command.split(' ')))?.stderr)?;
+        ensure!(stderr.contains("warning: volume files is separate on each node"), "{command}: {stderr}");
+        ensure!(stderr.contains("`volume-label=shoal.anywhere=true`"), "{command}: {stderr}");
+    }
     cluster.finish()
 }
 
@@ -108,10 +117,21 @@ fn a_user_of_a_stack_manages_its_volumes_on_all_nodes() -> Result<()> {
     expect_warning(&["node", "rm", "--force", "w2"])?;
     expect_copies(&["w2:shop:lost:shop_db"])?;
     rejected("volume rm --node w2 shop_data", "shop_db is waiting for it")?;
-    import("w1")?;
-    cluster.wait_until("the database runs on the import", SOON, || {
-        Ok(cluster.run("m1", &["exec", "shop_db", "cat", "/data/rows"])?.stdout == b"order\n")
+    let restore = || {
+        import("w1")?;
+        cluster.wait_until("the database runs on the import", SOON, || {
+            Ok(cluster.run("m1", &["exec", "shop_db", "cat", "/data/rows"])?.stdout == b"order\n")
+        })
+    };
+    restore()?;
+
+    cluster.shoal(&["service", "scale", "shop_db=0"])?;
+    fs::remove_dir_all(cluster.node("w1").data_dir().join("volumes/shop_data"))?;
+    cluster.shoal(&["service", "scale", "--detach", "shop_db=1"])?;
+    cluster.wait_until("the task is rejected", SOON, || {
+        Ok(cluster.shoal(&["service", "ps", "--no-trunc", "shop_db"])?.contains("`shop_data` has vanished"))
     })?;
+    restore()?;
 
     let declined =
         with_input(cluster.spawn_with_input("m1", &["stack", "rm", "--volumes", "shop"])?, "n\n".into())?;

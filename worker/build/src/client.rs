@@ -102,7 +102,7 @@ impl Client {
         self.send(build_response::Kind::Query(wire::BuildQuery { id, kind: Some(kind) })).await;
     }
 
-    async fn send(&self, kind: build_response::Kind) {
+    pub(crate) async fn send(&self, kind: build_response::Kind) {
         let sending = self.0.responses.send(Ok(wire::BuildResponse { kind: Some(kind) }));
         // A closed stream cancels the build.
         let _ = self.0.canceled.run_until_cancelled(sending).await;

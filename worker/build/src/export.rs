@@ -74,7 +74,7 @@ impl Solver<'_> {
             base.map_or(&[], |base| &base.layers),
             &additions,
         );
-        let built = Built { id, manifest: Digest::of(&manifest) };
+        let built = Built { id, manifest: Digest::of(&manifest), source_key: self.source_key() };
 
         let store = &self.build.job.store;
         let stored = store.resolve(&id.to_string()).await.map_err(BuildError::other)?;
@@ -95,7 +95,7 @@ impl Solver<'_> {
         Ok(built)
     }
 
-    fn source_date_epoch(&self) -> Result<Option<i64>, BuildError> {
+    pub(crate) fn source_date_epoch(&self) -> Result<Option<i64>, BuildError> {
         let Some(text) =
             self.build.job.options.build_args.get("SOURCE_DATE_EPOCH").filter(|text| !text.is_empty())
         else {

@@ -8,12 +8,14 @@ mod client;
 pub mod container;
 mod error;
 mod export;
+mod export_files;
 pub mod fetch;
 pub mod files;
 pub mod import;
 mod new_image;
 mod planning;
 mod solve;
+mod source_key;
 mod steps;
 mod uploads;
 
@@ -56,12 +58,14 @@ pub struct Job {
 }
 
 /// A built image, which is in the store without a name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Built {
     /// The digest of the config.
     pub id: ImageId,
     /// The digest of the manifest.
     pub manifest: Digest,
+    /// The hash of the build's inputs.
+    pub source_key: String,
 }
 
 /// The builder of a node. Clones share the cache.

@@ -12,7 +12,7 @@ use build_core::{
 use futures::future::join_all;
 use proto::{error_chain::compact_chain, wire};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
 };
@@ -80,6 +80,8 @@ pub(crate) struct Build {
     pub scratch: Draft,
     /// The owners of the holds on base images.
     pub holds: Mutex<Vec<String>>,
+    /// The hashes of the files that steps have read from contexts and URLs.
+    pub inputs: Mutex<BTreeSet<String>>,
     pub listings: BTreeMap<String, OnceCell<Arc<Listing>>>,
     pub remote_contexts: BTreeMap<String, OnceCell<Snapshot>>,
     pub commands: Semaphore,
@@ -90,7 +92,7 @@ pub(crate) struct Solver<'a> {
     pub build: &'a Build,
     pub plan: &'a Plan,
     pub images: &'a BaseImages,
-    stages: Vec<watch::Sender<Option<Snapshot>>>,
+    pub stages: Vec<watch::Sender<Option<Snapshot>>>,
 }
 
 pub(crate) async fn build(cache: Arc<Cache>, job: Job) -> Result<Built, BuildError> {
@@ -110,6 +112,7 @@ pub(crate) async fn build(cache: Arc<Cache>, job: Job) -> Result<Built, BuildErr
         cancel: job.client.canceled(),
         scratch: cache.draft()?,
         holds: Mutex::default(),
+        inputs: Mutex::default(),
         listings: names().map(|name| (name, OnceCell::new())).collect(),
         remote_contexts: names().map(|name| (name, OnceCell::new())).collect(),
         commands: Semaphore::new(MAX_PARALLEL_COMMANDS),
@@ -133,6 +136,11 @@ impl Build {
         // Every stage runs to its end, also after a failure, so that its containers are gone.
         let solved = join_all((0..plan.stages.len()).map(|index| solver.solve(index))).await;
         let solved = self.first_cause(solved)?;
+        if let Some(target) = solved.last().filter(|_| self.job.options.export_files) {
+            let progress = self.job.client.step("exporting files".into()).await;
+            let sent = solver.export_files(&target.snapshot).await;
+            self.end_step(progress, sent.map(|()| ((), false))).await?;
+        }
         let progress = self.job.client.step("exporting to image".into()).await;
         let exported = solver.export(&solved).await;
         self.end_step(progress, exported.map(|built| (built, false))).await

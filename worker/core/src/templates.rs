@@ -2,7 +2,10 @@
 
 use crate::own_task::is_own;
 use proto::{
-    model::{MountKind, NodeDescription, Problems, ServiceSpec, Task, Template, template::TemplateError},
+    model::{
+        ContainerSpec, MountKind, NodeDescription, Problems, ServiceSpec, Task, Template,
+        template::TemplateError,
+    },
     wire,
 };
 
@@ -28,21 +31,8 @@ pub enum FillError {
 pub fn fill(task: &Task, node: &NodeDescription) -> Result<Option<ServiceSpec>, FillError> {
     let mut spec = ServiceSpec::clone(&task.spec);
     let container = &mut spec.task.container;
-    let paths = container.mounts.iter_mut().flat_map(|mount| {
-        let texts = match &mut mount.kind {
-            MountKind::Bind { source, .. } => vec![source],
-            MountKind::Volume { name, options } => {
-                let device = options.device.iter_mut();
-                let device = device.flat_map(|device| [&mut device.source, &mut device.options]);
-                let plugin = options.plugin.iter_mut().flat_map(|plugin| plugin.options.values_mut());
-                name.iter_mut().chain(&mut options.subpath).chain(device).chain(plugin).collect()
-            }
-            MountKind::Tmpfs { .. } => Vec::new(),
-        };
-        texts.into_iter().chain([&mut mount.target])
-    });
     let mut is_changed = false;
-    for text in container.env.iter_mut().chain(&mut container.hostname).chain(paths) {
+    for text in texts(container) {
         if Template::is_in(text) {
             let read = text.parse::<Template>();
             if read.is_err() && is_own(task) {
@@ -64,13 +54,42 @@ pub fn fill(task: &Task, node: &NodeDescription) -> Result<Option<ServiceSpec>, 
     let own = task.generic.iter().map(|(kind, of)| format!("DOCKER_RESOURCE_{}={of}", variable(kind)));
     container.env.extend(own);
     if !is_own(task) {
-        return ServiceSpec::try_from(wire::ServiceSpec::from(&spec)).map(Some).map_err(FillError::Filled);
+        return validated(spec).map(Some);
     }
     // A standalone container may have what is invalid for a service. Its host name is checked with its OCI spec.
     let mut problems = Problems::default();
     let mounts = std::mem::take(&mut container.mounts).into_iter();
     container.mounts = mounts.filter_map(|mount| problems.take("--mount", mount.check())).collect();
     problems.finish(Some(spec)).map_err(FillError::Filled)
+}
+
+/// Validates an expanded spec. Its braces are literal, so they are escaped for the validation, which expects templates.
+fn validated(mut spec: ServiceSpec) -> Result<ServiceSpec, FillError> {
+    texts(&mut spec.task.container).for_each(|text| *text = Template::escape(text));
+    let mut spec = ServiceSpec::try_from(wire::ServiceSpec::from(&spec)).map_err(FillError::Filled)?;
+    for text in texts(&mut spec.task.container) {
+        *text =
+            Template::sample(text).map_err(|source| FillError::Template { text: text.clone(), source })?;
+    }
+    Ok(spec)
+}
+
+/// Returns the texts that can be templates.
+fn texts(container: &mut ContainerSpec) -> impl Iterator<Item = &mut String> {
+    let paths = container.mounts.iter_mut().flat_map(|mount| {
+        let texts = match &mut mount.kind {
+            MountKind::Bind { source, .. } => vec![source],
+            MountKind::Volume { name, options } => {
+                let device = options.device.iter_mut();
+                let device = device.flat_map(|device| [&mut device.source, &mut device.options]);
+                let plugin = options.plugin.iter_mut().flat_map(|plugin| plugin.options.values_mut());
+                name.iter_mut().chain(&mut options.subpath).chain(device).chain(plugin).collect()
+            }
+            MountKind::Tmpfs { .. } => Vec::new(),
+        };
+        texts.into_iter().chain([&mut mount.target])
+    });
+    container.env.iter_mut().chain(&mut container.hostname).chain(paths)
 }
 
 #[cfg(test)]
@@ -105,6 +124,12 @@ mod tests {
         task.node = Some(NodeId::from_bits(7));
         task.unusual.generic.clear();
         task
+    }
+
+    #[test]
+    fn escaped_braces_reach_the_container() {
+        let task = with(|spec| spec.task.container.env = vec![Template::escape("A={{a}}")]);
+        assert_eq!(fill(&task, &node()).unwrap().unwrap().task.container.env, ["A={{a}}"]);
     }
 
     #[test]

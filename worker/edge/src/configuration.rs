@@ -130,9 +130,13 @@ impl Configuration {
         self.check_complete();
     }
 
-    /// Returns the services for which requests are held.
+    /// Returns the idle services for which requests are held.
     pub fn waiting(&self) -> Vec<ServiceId> {
-        self.services.iter().filter(|(_, entry)| entry.live.has_held_requests()).map(|(id, _)| *id).collect()
+        self.services
+            .iter()
+            .filter(|(_, entry)| entry.live.wakes() && entry.live.has_held_requests())
+            .map(|(id, _)| *id)
+            .collect()
     }
 
     /// Returns the series that changed, or `all`.
@@ -249,7 +253,7 @@ impl ServiceEntry {
             .map(|task| task.backend.clone())
             .partition(|backend| weighted.is_some_and(|canary| canary.task_version == backend.version()));
         let balancer = Balancer { stable, canary, weight: weighted.map_or(0, |canary| canary.weight) };
-        self.live.publish(balancer, self.spec.as_ref().is_some_and(|spec| spec.wakes));
+        self.live.publish(balancer, self.spec.as_ref());
     }
 }
 

@@ -65,7 +65,7 @@ pub(crate) async fn forward(
         let Some(backend) = service.choose(preference, &tried, now) else {
             if tried.is_empty() {
                 exchange.measurement.count_in(NO_TASK, now);
-                if !Box::pin(service.hold(shared, deadline)).await {
+                if !Box::pin(service.hold(shared, exchange.measurement.started)).await {
                     return Err(Rejection::NoTask);
                 }
             } else if is_starting && now < deadline {

@@ -40,7 +40,9 @@ pub struct Limits {
     pub lost_task: Duration,
     /// The time for which a request waits for an idle service to start.
     pub hold: Duration,
-    /// Requests that wait for one idle service.
+    /// The time for which a request waits for a task during an update.
+    pub update_hold: Duration,
+    /// Requests that wait for a task of one service.
     pub held_requests: u32,
     /// The time for which a stopping proxy keeps its ports and idle connections open, for requests that are already on their way.
     pub stop_idle: Duration,
@@ -65,6 +67,7 @@ impl Default for Limits {
             ejection: Duration::from_secs(5),
             lost_task: Duration::from_secs(1),
             hold: Duration::from_secs(60),
+            update_hold: Duration::from_secs(30),
             held_requests: 4096,
             stop_idle: Duration::from_secs(2),
             grace: EDGE_GRACE_PERIOD,

@@ -6,7 +6,7 @@ use crate::{
 };
 use arc_swap::ArcSwap;
 use http::{HeaderMap, HeaderName, header::COOKIE};
-use proto::model::Route;
+use proto::model::{EdgeService, Route};
 use std::{
     cell::Cell,
     hash::{BuildHasher, RandomState},
@@ -57,12 +57,14 @@ pub(crate) struct Service {
 struct Tasks {
     balancer: Balancer<Arc<Backend>>,
     wakes: bool,
+    is_updating: bool,
 }
 
 impl Service {
     /// Replaces the tasks that take new requests.
-    pub fn publish(&self, balancer: Balancer<Arc<Backend>>, wakes: bool) {
-        self.tasks.store(Arc::new(Tasks { balancer, wakes }));
+    pub fn publish(&self, balancer: Balancer<Arc<Backend>>, spec: Option<&EdgeService>) {
+        let (wakes, is_updating) = spec.map_or((false, false), |spec| (spec.wakes, spec.is_updating));
+        self.tasks.store(Arc::new(Tasks { balancer, wakes, is_updating }));
         self.changed.notify_waiters();
     }
 
@@ -97,13 +99,15 @@ impl Service {
         tasks.balancer.choose(preference.side, random(), describe).cloned()
     }
 
-    /// Holds a request until the service has a task, and has the service woken meanwhile.
+    /// Holds a request until the service has a task, and wakes an idle service meanwhile.
     ///
-    /// Returns `false` if the service does not wake, holds too many requests, or still has no task at `deadline`.
-    pub async fn hold(&self, shared: &Shared, deadline: Duration) -> bool {
-        if !self.wakes() {
+    /// Returns `false` if the service neither wakes nor is being updated, holds too many requests, or gets no task in time.
+    pub async fn hold(&self, shared: &Shared, started: Duration) -> bool {
+        let wakes = self.wakes();
+        if !wakes && !self.tasks.load().is_updating {
             return false;
         }
+        let deadline = started + if wakes { shared.limits.hold } else { shared.limits.update_hold };
         let (_held, earlier) = Held::new(self, shared);
         if earlier >= shared.limits.held_requests {
             return false;
@@ -114,7 +118,8 @@ impl Service {
             if self.has_tasks() {
                 return true;
             }
-            if !self.wakes() || timeout(deadline.saturating_sub(now()), changed).await.is_err() {
+            // The end of an update does not end the wait, because it can arrive before the new task does.
+            if (wakes && !self.wakes()) || timeout(deadline.saturating_sub(now()), changed).await.is_err() {
                 return false;
             }
         }

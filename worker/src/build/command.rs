@@ -7,6 +7,11 @@ use proto::{
 use std::{fmt::Display, path::PathBuf, str::FromStr};
 use tokio::{net::UnixStream, sync::mpsc};
 
+/// The build argument that sets the hostname.
+const HOSTNAME_ARG: &str = "BUILDKIT_SANDBOX_HOSTNAME";
+/// The hostname that BuildKit uses.
+const DEFAULT_HOSTNAME: &str = "buildkitsandbox";
+
 /// A command and its container. It may hold secrets, so it does not implement `Debug`.
 pub struct BuildCommand {
     /// The overlayfs directories of the root, lowest first. There may be none.
@@ -72,6 +77,8 @@ pub enum BuildOutput {
 /// The options of a build that apply to each of its commands.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BuildSettings {
+    /// The hostname, unless it is the default.
+    pub hostname: Option<String>,
     pub(super) hosts: Vec<ExtraHost>,
     pub(super) shm_bytes: Option<u64>,
     pub(super) ulimits: Vec<Ulimit>,
@@ -84,13 +91,22 @@ impl BuildSettings {
         if (1..MEMORY_BYTES_MIN).contains(&options.memory_bytes) {
             return Err(format!("--memory: the limit must be at least {} MiB", MEMORY_BYTES_MIN >> 20));
         }
+        let hostname = options.build_args.get(HOSTNAME_ARG).filter(|name| !name.is_empty());
+        if hostname.is_some_and(|name| name.len() > 64 || !name.bytes().all(|byte| byte.is_ascii_graphic())) {
+            return Err(format!("{HOSTNAME_ARG}: use at most 64 ASCII characters, without spaces"));
+        }
         let given = |bytes: u64| (bytes > 0).then_some(bytes);
         Ok(Self {
+            hostname: hostname.cloned(),
             hosts: parse_all("--add-host", &options.extra_hosts)?,
             shm_bytes: given(options.shm_size_bytes),
             ulimits: parse_all("--ulimit", &options.ulimits)?,
             memory_bytes: given(options.memory_bytes),
         })
+    }
+
+    pub(super) fn effective_hostname(&self) -> &str {
+        self.hostname.as_deref().unwrap_or(DEFAULT_HOSTNAME)
     }
 }
 
@@ -109,6 +125,13 @@ mod tests {
             (BuildOptions { extra_hosts: vec!["db".into()], ..Default::default() }, "--add-host: "),
             (BuildOptions { ulimits: vec!["files=1".into()], ..Default::default() }, "--ulimit: "),
             (BuildOptions { memory_bytes: 1024, ..Default::default() }, "--memory: "),
+            (
+                BuildOptions {
+                    build_args: [(HOSTNAME_ARG.to_owned(), "a b".to_owned())].into(),
+                    ..Default::default()
+                },
+                HOSTNAME_ARG,
+            ),
         ] {
             let error = BuildSettings::from_options(&options).unwrap_err();
             assert!(error.starts_with(flag), "{error}");

@@ -25,7 +25,7 @@ pub enum BuildRunError {
     Start(String),
     /// The kernel killed a process at the memory limit, or because the node ran out of memory.
     #[error(
-        "the command ran out of memory (limit: {} MiB): raise --memory, or build on a node with more free memory",
+        "the command ran out of memory (limit: {} MiB): raise --memory, or add swap or memory to the node",
         .limit_bytes >> 20
     )]
     OutOfMemory {

@@ -1,6 +1,6 @@
 //! The network and the name resolution of a build's container.
 
-use super::{BuildNetwork, BuildRunError, BuildSettings, spec::HOSTNAME};
+use super::{BuildNetwork, BuildRunError, BuildSettings};
 use crate::{
     blocking::blocking,
     executor::{Node, connection::ConnectError, name_lookup::default_name_lookup, task_files::Content},
@@ -67,14 +67,15 @@ async fn attach(
         Some(_) => node.network.host_gateway().await,
         None => vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
     };
+    let hostname = settings.effective_hostname();
     let content = Content {
-        hostname: HOSTNAME.to_owned(),
+        hostname: hostname.to_owned(),
         domainname: String::new(),
         network,
         names,
         addresses: Vec::new(),
         // The hostname resolves on every network, and to the same address in every build.
-        extra_hosts: format!("127.0.0.1\t{HOSTNAME}\n{}", etc_files::extra_hosts(&settings.hosts, &gateway)),
+        extra_hosts: format!("127.0.0.1\t{hostname}\n{}", etc_files::extra_hosts(&settings.hosts, &gateway)),
     };
     Ok((attachment.map_or(NetworkNamespace::Host, |it| NetworkNamespace::Path(it.netns)), content))
 }

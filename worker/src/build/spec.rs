@@ -3,13 +3,11 @@
 use super::{BuildCommand, BuildRunError, BuildSettings};
 use crate::executor::{Node, disk_limits, of_node};
 use oci_spec::runtime::Spec;
-use proto::model::{Confinement, ContainerSpec, IoLimits, Limits, TaskId};
+use proto::model::{Confinement, ContainerSpec, IoLimits, Limits, SwapLimit, TaskId};
 use worker_core::oci_spec::{
     Architecture, GeneratedFiles, Identity, ImageConfig, NetworkNamespace, ResolvedMount, SpecInput, build,
 };
 
-/// The hostname that BuildKit uses.
-pub(super) const HOSTNAME: &str = "buildkitsandbox";
 /// An eighth of a task's CPU weight.
 const CPU_SHARES: u64 = 128;
 /// About a fifth of a task's I/O weight with `io.weight`, and an eighth with BFQ.
@@ -36,6 +34,8 @@ pub(super) fn create(
     let container = container(command)?;
     let limits = Limits {
         memory_bytes: Some(memory_limit(node, &command.settings)).filter(|bytes| *bytes > 0),
+        // The default limit only reserves memory for services, so a compiler on a small server may swap.
+        swap: if command.settings.memory_bytes.is_none() { SwapLimit::Unlimited } else { SwapLimit::None },
         pids: Some(MAX_PIDS),
         ..Limits::default()
     };
@@ -80,7 +80,7 @@ fn container(command: &BuildCommand) -> Result<ContainerSpec, BuildRunError> {
         // A name without a value unsets the default, which BuildKit does not have.
         env: ["HOSTNAME".to_owned()].into_iter().chain(command.env.iter().cloned()).collect(),
         workdir: Some(command.workdir.clone()).filter(|path| !path.is_empty()),
-        hostname: Some(HOSTNAME.to_owned()),
+        hostname: Some(settings.effective_hostname().to_owned()),
         ulimits: settings.ulimits.clone(),
         oom_score_adj: OOM_SCORE_ADJ,
         confinement: Confinement {

@@ -10,7 +10,7 @@ use crate::{
     board::{Observed, Run},
     ledger::{LedgerError, OwnTask},
 };
-use futures::{FutureExt, Stream};
+use futures::{FutureExt, Stream, future::OptionFuture};
 use proto::{
     error_chain::Chain,
     model::{Task, TaskId, TaskState, TaskStatus},
@@ -30,6 +30,7 @@ impl Containers {
     ///
     /// For a standalone container that is not running, it waits for the next start. Such a container also waits for a slow
     /// client, as in Docker. A service's task does not: the client is disconnected instead.
+    /// A one-off task starts when its client attaches, and waits for that client.
     pub(super) async fn attach(
         &self,
         id: TaskId,
@@ -51,6 +52,7 @@ impl Containers {
             containers: self,
             id,
             is_own: own.is_some(),
+            is_one_off: task.spec.is_one_off(),
             has_terminal: container.tty,
             // Services whose programs have a terminal can be typed to as well.
             stdin: wanted.stdin
@@ -122,6 +124,7 @@ struct Joined<'a> {
     containers: &'a Containers,
     id: TaskId,
     is_own: bool,
+    is_one_off: bool,
     has_terminal: bool,
     /// Whether they say something that it reads.
     stdin: bool,
@@ -142,6 +145,7 @@ impl Joined<'_> {
         let is_pending =
             observed.as_ref().is_some_and(|observed| observed.task.status.state != TaskState::Running);
         let mut run = observed.map(|observed| observed.run);
+        let mut client = None;
         let (talk, pid) = if let Some(run) = run.as_mut().filter(|_| is_pending) {
             let place = self.containers.0.node.beginnings.wait(self.id, pipes, self.terminal);
             self.say_attached(outputs, self.stdin).await;
@@ -150,6 +154,17 @@ impl Joined<'_> {
                 return Err(reason);
             }
             // The output is connected already. A short-lived program exits before its shim would respond.
+            (self.talk(place.missed()).boxed(), status.pid)
+        } else if self.is_one_off && state < TaskState::Running {
+            let (node, board) = (&self.containers.0.node, &self.containers.0.board);
+            let place = node.beginnings.wait(self.id, pipes, self.terminal);
+            client = Some(node.one_off_clients.attach(self.id));
+            self.say_attached(outputs, self.stdin).await;
+            board.until(self.id, |state| state.is_none_or(|state| state >= TaskState::Running)).await;
+            let status = self.status().await?;
+            if let Some(reason) = never_ran(&status).filter(|_| status.state.is_terminal()) {
+                return Err(reason);
+            }
             (self.talk(place.missed()).boxed(), status.pid)
         } else {
             let Some(talk) = self.talk(Some(pipes)).await? else {
@@ -167,7 +182,9 @@ impl Joined<'_> {
         let heard = async {
             tokio::join!(
                 carry(stdout, Kind::Stdout, outputs, &never),
-                carry(stderr, Kind::Stderr, outputs, &never)
+                carry(stderr, Kind::Stderr, outputs, &never),
+                // A one-off task can be removed before a slow client has read the last output.
+                OptionFuture::from(client.is_some().then(|| self.task_exit()))
             )
         };
         let fed = async {
@@ -177,11 +194,14 @@ impl Joined<'_> {
                 Err(reason) => reason,
             }
         };
-        tokio::select! {
-            ((), ()) = heard => {}
+        let exit = tokio::select! {
+            ((), (), exit) = heard => exit,
             reason = fed => return Err(reason),
-        }
-        let last = self.end(run).await?;
+        };
+        let last = match exit {
+            Some(exit) => exit?,
+            None => self.end(run).await?,
+        };
         say(outputs, last).await;
         Ok(())
     }
@@ -215,6 +235,11 @@ impl Joined<'_> {
                 self.id
             )));
         }
+        self.task_exit().await
+    }
+
+    /// Waits until a service's task has ended, and returns its exit code.
+    async fn task_exit(&self) -> Result<Kind, ContainerRefusal> {
         self.containers.0.board.until(self.id, |state| state.is_none_or(TaskState::is_terminal)).await;
         let status = self.status().await?;
         match status.exit {

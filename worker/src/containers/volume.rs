@@ -13,7 +13,7 @@ use crate::{
 use futures::Stream;
 use proto::{
     error_chain::{Chain, full_chain},
-    model::Task,
+    model::{Task, TaskState},
     wire::{
         ContainerInput, ContainerOutput, ContainerRefusal, ProgramEnded, ProgramStarted, VolumeTransfer,
         container_output::Kind,
@@ -115,8 +115,15 @@ pub(super) fn remove(node: &Node, volume: &str) -> Result<(), String> {
 
 /// Names the containers that have a volume mounted, or are about to mount it. Blocking.
 fn users(node: &Node, volume: &str) -> Result<Vec<String>, TransferError> {
+    // Such a task is either rejected or finds the import, so its retries must not fail the import.
+    let awaits_restore = |task: &Task| {
+        task.status.state <= TaskState::Preparing
+            && task.required_volumes.iter().any(|required| required == volume)
+            && node.volumes.has_vanished(volume)
+    };
     let name = |task: &Task| match is_own(task) {
         true => is_active(task).then(|| format!("container {}", task.spec.name)),
+        false if awaits_restore(task) => None,
         false => (!task.status.state.is_terminal()).then(|| format!("task {}", task.name())),
     };
     Ok(node.ledger.tasks()?.iter().filter(|task| uses_volume(task, volume)).filter_map(name).collect())

@@ -7,7 +7,7 @@ use proto::{
     model::{PublishedPort, Task},
 };
 use std::{collections::BTreeSet, net::IpAddr, path::Path, time::Duration};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 use worker_core::{
     connections,
@@ -27,25 +27,34 @@ const LATE: Duration = Duration::from_millis(200);
 /// let go.
 const QUIET: Duration = Duration::from_millis(100);
 
+/// The time that the last task of a routed service has for its open requests before the stop signal.
+const LAST_TASK_DRAIN: Duration = Duration::from_secs(5);
+
 /// Waits until a task's container listens on its published and routed ports, or on any port if it has none. Each port has a
-/// timeout. A container without its own network namespace is not waited for.
+/// timeout, but a routed container must listen on at least one routed port; the agent enforces the deadline for that. A container
+/// without its own network namespace is not waited for.
 pub(super) async fn until_listening(node: &Node, task: &Task) {
     if let Err(error) = listening(node, task).await {
         warn!(task = %task.id, error = %Chain(&error), "cannot check whether the container is listening");
     }
 }
 
-/// Waits until no connection that others made to a task's container is in use any more. If new ones are refused, as no other
-/// task of its service gets them, it is not waited for: nobody would be served meanwhile.
+/// Waits until no connection that others made to a task's container is in use any more. Nobody is served while a
+/// service's last task drains, so that is skipped, or limited to [`LAST_TASK_DRAIN`] if proxies can hold the new requests.
 pub(super) async fn until_drained(node: &Node, task: &Task) {
-    if !node.networks.is_served_besides(task) {
+    let is_last = !node.networks.is_served_besides(task);
+    if is_last && !task.spec.is_routed() {
         return;
     }
     // A proxy closes its connections by itself, and only after its stop signal.
     if task.spec.task.edge {
         return sleep(QUIET).await;
     }
-    if let Err(error) = drained(node, task).await {
+    let result = match is_last {
+        true => timeout(LAST_TASK_DRAIN, drained(node, task)).await.unwrap_or(Ok(())),
+        false => drained(node, task).await,
+    };
+    if let Err(error) = result {
         warn!(task = %task.id, error = %Chain(&error), "cannot check the container's connections");
     }
 }
@@ -57,6 +66,7 @@ async fn listening(node: &Node, task: &Task) -> Result<(), PortError> {
         Opening { key, host_ip: None }
     };
     let (ports, begun) = (awaited_ports(&task.spec), Instant::now());
+    let routed = task.spec.route_ports();
     loop {
         let listeners = Listeners::of(&container).await?;
         let is_over = |port: &PublishedPort| begun.elapsed() >= patience(port);
@@ -64,7 +74,8 @@ async fn listening(node: &Node, task: &Task) -> Result<(), PortError> {
             [] => listeners.has_any_for_others() || begun.elapsed() >= longest_patience(&[]),
             ports => ports.iter().all(|port| listeners.on(target(port)).is_some() || is_over(port)),
         };
-        if is_heard {
+        let is_routable = routed.is_empty() || routed.iter().any(|port| listeners.accepts_tcp(port.get()));
+        if is_heard && is_routable {
             return Ok(());
         }
         // Clients wait as well: it is noticed late by an eighth of the time that it took.

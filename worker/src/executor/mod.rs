@@ -19,6 +19,7 @@ mod mounts;
 pub(crate) mod name_lookup;
 mod node;
 pub(crate) mod of_node;
+mod one_off;
 mod oom;
 pub(crate) mod pending_attach;
 pub(crate) mod pinned_image;

@@ -6,8 +6,8 @@ use crate::{
     config::WorkerConfig,
     executor::{
         bind_sources::BindSources, credentials::CredentialStore, devices::DescribedDevices,
-        image_cache::ImageCache, pending_attach::PendingAttaches, runs::Runs, secret_files::SecretFiles,
-        secrets::SecretStore, task_files::TaskFiles,
+        image_cache::ImageCache, one_off::OneOffClients, pending_attach::PendingAttaches, runs::Runs,
+        secret_files::SecretFiles, secrets::SecretStore, task_files::TaskFiles,
     },
     ledger::Ledger,
     network::{
@@ -54,6 +54,8 @@ pub(crate) struct Node {
     pub registry_logins: Arc<CredentialStore>,
     pub ledger: Ledger,
     pub beginnings: PendingAttaches,
+    /// The clients that are attached to one-off tasks.
+    pub one_off_clients: OneOffClients,
     pub runs: Runs,
     pub image_cache: ImageCache,
     /// The daemon's event log.
@@ -110,6 +112,7 @@ impl Node {
             registry_logins: Arc::default(),
             ledger,
             beginnings: PendingAttaches::default(),
+            one_off_clients: OneOffClients::default(),
             runs: Runs::default(),
             image_cache: ImageCache::default(),
             events,

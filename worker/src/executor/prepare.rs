@@ -64,6 +64,11 @@ pub(super) struct Prepared {
 pub(super) enum PrepareError {
     #[error("this node is not accepting new tasks: {0}")]
     Pressure(String),
+    #[error(
+        "volume `{volume}` has vanished from this node: mount its disk, or restore it with `shoal volume import --node \
+         {node} {volume}`; to start without the data: shoal service leave-data {slot}"
+    )]
+    VolumeVanished { volume: String, node: String, slot: String },
     #[error("cannot look up image `{image}` on this node")]
     Resolve {
         image: String,
@@ -189,6 +194,14 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         reason.map_or(Ok(()), |reason| Err(PrepareError::Pressure(reason)))
     }
 
+    /// Fails if a volume that holds the task's data would be recreated empty.
+    fn check_required_volumes(&self) -> Result<(), PrepareError> {
+        let vanished = self.task.required_volumes.iter().find(|name| self.node.volumes.has_vanished(name));
+        let Some(volume) = vanished.cloned() else { return Ok(()) };
+        let slot = format!("{}.{}", self.task.spec.name, self.task.slot);
+        Err(PrepareError::VolumeVanished { volume, node: self.node.description.hostname.clone(), slot })
+    }
+
     async fn carry_out(&self) -> Result<Prepared, PrepareError> {
         // The managers may not have known yet when they chose the node. A standalone container was checked at its creation,
         // and a proxy needs no image.
@@ -204,6 +217,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         host_ports::check_free(self.node.network.host(), &ports).await?;
         let image = self.image_source().await?;
         self.go_on()?;
+        self.check_required_volumes()?;
         (self.progress)("preparing volumes and network".into(), None);
         // The one mostly waits for the disk, the other for the kernel.
         let inputs = self.furnish(image, standalone.map(|it| &it.options));
@@ -273,7 +287,11 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             is_edge,
             persistence: standalone.map_or(Persistence::SingleRun, |it| it.persistence),
         };
-        let stdin = if container.stdin_open { Stdin::Kept } else { Stdin::None };
+        let stdin = match container.stdin_open {
+            true if self.task.spec.is_one_off() => Stdin::Once,
+            true => Stdin::Kept,
+            false => Stdin::None,
+        };
         Ok(Prepared { start, ports, has_probes, project_mounts, stdin })
     }
 

@@ -10,7 +10,7 @@ use std::{sync::Arc, time::Duration};
 use tracing::warn;
 use worker_core::own_task::is_own;
 use worker_images::{
-    CatalogEntry, ClusterError, Image, LayerState, PullOptions, PullProgress, Reference, StoreError,
+    CatalogEntry, ClusterError, Image, LayerState, Platform, PullOptions, PullProgress, Reference, StoreError,
 };
 
 /// The delay between attempts to reach the cluster's catalog.
@@ -33,11 +33,28 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             (Some(local), Ok(tag)) if !is_own(self.task) && tag.digest().is_none() => {
                 self.update(&tag, local).await
             }
+            (Some(local), Ok(pinned)) if !is_own(self.task) => self.for_this_node(&pinned, local).await,
             (Some(local), _) => Ok(local),
             (None, Ok(reference)) if is_own(self.task) => self.pull(&reference, None).await,
-            (None, Ok(reference)) => self.pull(&reference, self.await_catalog(&reference).await?).await,
+            (None, Ok(reference)) => {
+                let pulled = self.pull(&reference, self.await_catalog(&reference).await?).await?;
+                self.for_this_node(&reference, pulled).await
+            }
             (None, Err(source)) => Err(PrepareError::Reference { image: image.clone(), source }),
         }
+    }
+
+    /// Replaces a pinned image of another architecture with the one that was loaded on this node under its tag, because a
+    /// published image has only the manager's.
+    async fn for_this_node(&self, pinned: &Reference, image: Image) -> Result<Image, PrepareError> {
+        let (images, node) = (&self.node.images, Platform::of_this_node());
+        let is_native = |image: &Image| image.platform.normalized().architecture == node.architecture;
+        let Some(tag) = pinned.unpinned().filter(|_| !is_native(&image)) else { return Ok(image) };
+        if !images.is_local_tag(&tag).await.map_err(|source| self.store_failed(source))? {
+            return Ok(image);
+        }
+        let local = images.resolve(&tag.to_string()).await.map_err(|source| self.store_failed(source))?;
+        Ok(local.filter(is_native).unwrap_or(image))
     }
 
     /// Returns the current image of a tag that this node has.

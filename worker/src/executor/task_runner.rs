@@ -77,7 +77,9 @@ impl TaskRunner {
         let mut waiting: Option<BoxFuture<'static, Outcome>> = None;
         let mut overtaking = None;
         let mut oom_kills = 0;
+        let mut is_abandoned = false;
         loop {
+            let is_one_off = self.is_one_off();
             let order = match &self.place {
                 _ if overtaking.is_some() => overtaking.take(),
                 ContainerPhase::Running(running) => tokio::select! {
@@ -94,6 +96,13 @@ impl TaskRunner {
                         if let Some(outcome) = outcome {
                             self.tell(outcome).await;
                         }
+                        continue;
+                    }
+                    // Cancel-safe: it waits for a state. The agent stops an unhealthy task with its grace period.
+                    () = self.node.one_off_clients.detached(self.id), if is_one_off && !is_abandoned => {
+                        is_abandoned = true;
+                        let unhealthy = Some("its client disconnected".to_owned());
+                        self.tell(Outcome::Probed(Finding { unhealthy, ..Finding::default() })).await;
                         continue;
                     }
                     // Cancel-safe: they are counted anew.
@@ -207,6 +216,10 @@ impl TaskRunner {
         blocking(move || node.runtime.reset(id)).await
     }
 
+    fn is_one_off(&self) -> bool {
+        self.task.as_ref().is_some_and(|task| task.spec.is_one_off())
+    }
+
     /// Returns the task if it is a standalone container.
     fn standalone(&self) -> Option<&Task> {
         self.task.as_deref().filter(|task| own_task::is_own(task))
@@ -220,6 +233,11 @@ impl TaskRunner {
             return self.tell(Outcome::Failed { error: "the task was not prepared".into() }).await;
         };
         let Prepared { mut start, ports, has_probes, project_mounts, stdin } = *prepared;
+        let client =
+            if self.is_one_off() { self.node.one_off_clients.attached(self.id).await } else { Ok(()) };
+        if let Err(error) = client {
+            return self.fail("cannot start task", &error).await;
+        }
         let PendingAttach { mut streams, terminal } = self.node.beginnings.take(self.id);
         if streams.stdin == Stdin::None {
             streams.stdin = stdin;

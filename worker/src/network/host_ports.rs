@@ -82,6 +82,12 @@ impl Listeners {
         })
     }
 
+    /// Returns whether a TCP port has a listener on an address other than loopback.
+    pub(crate) fn accepts_tcp(&self, port: u16) -> bool {
+        let mut addresses = self.0.get(&Protocol::Tcp).into_iter().flatten().map(|listener| listener.address);
+        addresses.any(|address| address.port() == port && !address.ip().to_canonical().is_loopback())
+    }
+
     /// One that waits at a port, and would lose peers if it were published.
     pub(crate) fn on(&self, Opening { key, host_ip }: Opening) -> Option<&Listener> {
         let is_there = |listener: &&Listener| {

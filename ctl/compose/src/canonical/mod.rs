@@ -84,6 +84,8 @@ fn service(node: &mut Node, path: &KeyPath, home: &Home, report: &Report) {
         let words = [Node::text("CMD-SHELL", &test.place), Node::text(text, &test.place)];
         test.value = Value::List(words.into());
     }
+    let steps = service.get_mut("pre_start").and_then(list_mut).into_iter().flatten();
+    steps.filter_map(Node::as_map_mut).for_each(|step| pairs(step, "environment"));
     names_to_map(service, "networks", |_| Value::Null);
     names_to_map(service, "depends_on", |place| {
         let key = |text: &str| Key { text: text.into(), place: place.clone() };

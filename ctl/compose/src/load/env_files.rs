@@ -27,6 +27,12 @@ impl Loader<'_> {
             if let Some(environment) = service.get_mut("environment").and_then(Node::as_map_mut) {
                 self.inherit(environment, scope);
             }
+            if let Some(Node { value: Value::List(steps), .. }) = service.get_mut("pre_start") {
+                let own = steps
+                    .iter_mut()
+                    .filter_map(|step| step.as_map_mut()?.get_mut("environment")?.as_map_mut());
+                own.for_each(|environment| self.inherit(environment, scope));
+            }
             if let Some(Node { value: Value::Map(build), place, .. }) = service.get_mut("build") {
                 // The default is set after merging, so that it cannot override the context of an earlier file.
                 if build

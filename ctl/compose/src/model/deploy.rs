@@ -24,6 +24,10 @@ pub struct Deploy {
     pub restart_policy: Option<RestartPolicy>,
     /// When it runs by itself, by `x-schedule`.
     pub schedule: Option<Schedule>,
+    /// The time after which a job's run fails, from `x-job-deadline`.
+    pub job_deadline: Option<At<String>>,
+    /// The number of failed tasks that a job's run tolerates, from `x-job-backoff-limit`.
+    pub job_backoff_limit: Option<At<u32>>,
     /// How many tasks stay up, by `x-min-available`: Compose has no key for it.
     pub min_available: Option<At<String>>,
     /// What the number of tasks follows, by `autoscale` or `x-autoscale`.
@@ -139,6 +143,8 @@ impl Deploy {
             reservations: reservations.map(reservations_of).unwrap_or_default(),
             restart_policy: fields.fields("restart_policy").map(restart_policy),
             schedule: Schedule::read(fields, "x-schedule"),
+            job_deadline: fields.text("x-job-deadline"),
+            job_backoff_limit: fields.count("x-job-backoff-limit"),
             min_available: fields.text_or_number("x-min-available"),
             autoscale: autoscale(fields),
             follow_image: follow_image(fields),

@@ -10,7 +10,7 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// The most services that a cluster takes as one stack.
-const SERVICES_MAX: usize = 1_000;
+pub(super) const SERVICES_MAX: usize = 1_000;
 
 /// Everything that the files of a project ask for.
 #[derive(Debug, Clone, Default, PartialEq)]

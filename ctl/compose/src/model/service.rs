@@ -2,8 +2,8 @@
 
 use super::{
     Attachment, Build, Confinement, Dependency, Deploy, Disks, FileReference, Healthcheck, KernelOption,
-    Link, Mount, Port, PullPolicy, Route, VolumesFrom, confinement, device_requests, disks, kernel_options,
-    links, mounts, network, references, routes, volumes_from,
+    Link, Mount, Port, PreStart, PullPolicy, Route, StepOf, VolumesFrom, confinement, device_requests, disks,
+    kernel_options, links, mounts, network, pre_start, references, routes, volumes_from,
 };
 use crate::{
     fields::Fields,
@@ -107,6 +107,10 @@ pub struct Service {
     pub healthcheck: Option<Healthcheck>,
     /// What is to be there first.
     pub depends_on: Vec<Dependency>,
+    /// The steps that run before it starts. Once the project is read, they are services, and this is empty.
+    pub pre_start: Vec<PreStart>,
+    /// Set if it is a `pre_start` step of another service.
+    pub step_of: Option<StepOf>,
     /// Its secrets.
     pub secrets: Vec<FileReference>,
     /// Its configs.
@@ -229,6 +233,8 @@ impl Service {
             restart: fields.nonempty_text("restart"),
             healthcheck: fields.fields("healthcheck").map(Healthcheck::read),
             depends_on: references::dependencies(&fields),
+            pre_start: pre_start::read(&fields, node),
+            step_of: None,
             secrets: references::files(&fields, "secrets"),
             configs: references::files(&fields, "configs"),
             profiles: fields.texts("profiles"),
@@ -242,6 +248,11 @@ impl Service {
         }
         fields.finish();
         Some(service)
+    }
+
+    /// Returns the key of the service whose image this `pre_start` step runs.
+    pub fn image_owner(&self) -> Option<&str> {
+        self.step_of.as_ref().filter(|step| step.shares_image).map(|step| step.service.as_str())
     }
 
     /// Returns whether the service runs one task on every node.
@@ -270,7 +281,7 @@ fn older_forms(fields: &Fields, deploy: &mut Deploy) {
 }
 
 /// Reads a command as a list of arguments. A string is split with shell quoting rules.
-fn command(fields: &Fields, key: &'static str) -> Vec<At<String>> {
+pub(super) fn command(fields: &Fields, key: &'static str) -> Vec<At<String>> {
     match fields.get(key) {
         Some(node) if node.as_text().is_some() => {
             let Some(text) = fields.text(key) else { return Vec::new() };

@@ -4,13 +4,13 @@
 
 use crate::{
     distribution::catalog::Actor,
-    images::{self, catalog_lookup, cluster_push},
+    images::{self, catalog_lookup, cluster_push, resolve},
     node::Node,
 };
 use manager::caller::{Caller, caller_of};
 use manager_core::images::{access, is_internal, project_files};
 use proto::{
-    model::{Name, User, cluster::VOLUMES_LEVEL},
+    model::{Name, User, UserRole, cluster::VOLUMES_LEVEL},
     wire::{self, manager_images_server},
 };
 use tokio::runtime::Handle;
@@ -87,26 +87,35 @@ impl manager_images_server::ManagerImages for ManagerImagesService {
         &self,
         request: Request<wire::ResolveImageRequest>,
     ) -> Result<Response<wire::ResolveImageResponse>, Status> {
-        let (caller, asked) = (caller_of(&request)?, request.into_inner().reference);
+        let (caller, request) = (caller_of(&request)?, request.into_inner());
+        let asked = request.reference.clone();
         let user = self.authorize(caller, "/shoal.v1.ManagerImages/ResolveImage").await?;
         // An image ID needs no digest, and the leader rejects an invalid name.
         let Ok(reference) = asked.parse::<Reference>() else {
             return Ok(Response::new(wire::ResolveImageResponse { reference: asked, ..Default::default() }));
         };
         let repository = reference.name();
+        // An operator can already make managers query a registry, with --follow-image.
+        let may_query = user.as_ref().is_none_or(|user| user.level >= UserRole::Operator);
         let denied = user.and_then(|user| access::check_read(&user, &repository).err());
         if let Some(denied) = denied.as_ref().filter(|_| is_internal(&repository)) {
             return Err(Status::permission_denied(denied.to_string()));
         }
         let store = self.0.distribution.images().await?;
-        let mut resolved =
-            catalog_lookup::resolve(&self.0, store, &asked, &reference).await?.ok_or_else(|| {
-                Status::not_found(
-                    "registries are not queried through a context: add a digest, or use --host ssh://MANAGER",
-                )
-            })?;
         // A user of a stack cannot replace an image that other stacks may use.
-        resolved.replaces_published &= denied.is_none();
+        let resolved = match catalog_lookup::resolve(&self.0, store, &request, &reference, denied.is_none())
+            .await?
+        {
+            Some(resolved) => resolved,
+            None if request.pin_all && may_query => {
+                resolve::at_registry(&self.0, store, request, &reference).await?
+            }
+            None => {
+                return Err(Status::not_found(
+                    "through a context, registries are queried only for an operator with Shoal 0.3 or later: add a digest, or use --host ssh://MANAGER",
+                ));
+            }
+        };
         Ok(Response::new(resolved))
     }
 }

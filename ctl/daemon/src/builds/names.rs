@@ -111,7 +111,9 @@ mod tests {
             name: "eve".parse().unwrap(),
             level: UserRole::Operator,
             stacks: ["shop".parse().unwrap()].into(),
+            stack_prefixes: Default::default(),
             token: TokenDigest([0; 32]),
+            expiry: None,
             created_at: Timestamp(0),
         };
         let own = options(

@@ -25,7 +25,7 @@ pub(super) struct Publisher<'a> {
 }
 
 impl Publisher<'_> {
-    /// Returns the result without its `node`.
+    /// Returns the result without its `node` and `source_digest`.
     pub(super) async fn publish(&self, id: ImageId, names: &Names) -> Result<wire::BuildResult, Status> {
         if self.client.canceled().is_cancelled() {
             return Err(Status::cancelled("the build was canceled"));
@@ -35,6 +35,7 @@ impl Publisher<'_> {
         let image = image.ok_or_else(|| {
             Status::aborted(format!("image {id} was removed right after it was built: build it again"))
         })?;
+        crate::images::events::emit(self.node, self.store, "create", id, None).await;
         let mut references = Vec::new();
         for tag in &names.tags {
             if !image.references.contains(tag) {
@@ -70,7 +71,7 @@ impl Publisher<'_> {
             image_id,
             digest: image.manifest.to_string(),
             references,
-            node: String::new(),
+            ..Default::default()
         })
     }
 

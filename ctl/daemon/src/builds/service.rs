@@ -230,13 +230,16 @@ impl Build {
         let publisher =
             Publisher { node: &self.node, store: &self.store, actor: self.requester.actor, client: &client };
         let result = match built {
-            Ok(id) => publisher.publish(id, &self.names).await,
+            Ok((id, source_key)) => publisher
+                .publish(id, &self.names)
+                .await
+                .map(|result| wire::BuildResult { source_digest: source_key, ..result }),
             Err(status) => Err(status),
         };
         (result.map(|result| wire::BuildResult { node: hostname, ..result }), responses)
     }
 
-    async fn build_here(&self, client: &Client) -> Result<ImageId, Status> {
+    async fn build_here(&self, client: &Client) -> Result<(ImageId, String), Status> {
         let job = Job {
             options: self.options.clone(),
             client: client.clone(),
@@ -245,7 +248,8 @@ impl Build {
             images: Arc::new(self.resolver(client)),
         };
         let builder = self.node.build_cache.builder().await?;
-        Ok(builder.build(job).await?.id)
+        let built = builder.build(job).await?;
+        Ok((built.id, built.source_key))
     }
 
     fn resolver(&self, client: &Client) -> Resolver {

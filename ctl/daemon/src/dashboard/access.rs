@@ -93,7 +93,7 @@ impl DashboardAccess {
         }
         let user = name.ok_or_else(|| {
             Status::unauthenticated(
-                "unknown or revoked token: ask an admin for a new one (`shoal user create`)",
+                "expired, unknown or revoked token: ask an admin for a new one (`shoal user token --rotate`)",
             )
         })?;
         info!(%user, from = %client, "dashboard login");

@@ -6,9 +6,13 @@ use manager_core::{
     images::{ImageName, access, is_internal},
     state::State,
 };
-use proto::{content_digest::ContentDigest, wire::ResolveImageResponse};
+use proto::{
+    content_digest::ContentDigest,
+    model::cluster::RELEASES_LEVEL,
+    wire::{ResolveImageRequest, ResolveImageResponse},
+};
 use tonic::Status;
-use worker_images::{ImageStore, Reference, RemoteImage, declared_platforms};
+use worker_images::{Digest, ImageStore, Reference, RemoteImage, declared_platforms};
 
 /// The maximum size of a manifest or config that is read for its platforms, in bytes.
 const DOCUMENT_BYTES_MAX: u64 = 4 << 20;
@@ -24,12 +28,16 @@ pub(crate) async fn catalog_state(node: &Node) -> Option<State> {
 }
 
 /// Resolves a local tag, a published name or a name in `shoal.internal`. Returns `None` for any other.
+///
+/// Without `may_replace`, a published image takes precedence over a local one.
 pub(crate) async fn resolve(
     node: &Node,
     store: &ImageStore,
-    asked: &str,
+    request: &ResolveImageRequest,
     reference: &Reference,
+    may_replace: bool,
 ) -> Result<Option<ResolveImageResponse>, Status> {
+    let asked = request.reference.as_str();
     let unpinned = ResolveImageResponse { reference: asked.to_owned(), ..Default::default() };
     let warn = |warning| Ok(Some(ResolveImageResponse { warning, ..unpinned.clone() }));
     let local = store.local_manifest(reference).await.map_err(|error| of_store(&error))?;
@@ -47,9 +55,20 @@ pub(crate) async fn resolve(
     };
     let published = digest_in(&state, reference);
     if local.is_some() || (published.is_some() && !is_internal) {
-        let replaces_published =
-            local.zip(published).is_some_and(|(local, published)| ContentDigest::from(local) != published);
-        return Ok(Some(ResolveImageResponse { is_published: true, replaces_published, ..unpinned }));
+        let local = local.filter(|_| may_replace || published.is_none());
+        let published = published.and_then(|digest| digest.as_str().parse::<Digest>().ok());
+        let replaces_published = local.zip(published).is_some_and(|(local, published)| local != published);
+        let pinned = local
+            .or(published)
+            .map(|digest| reference.pinned(digest).familiar())
+            .filter(|pinned| request.pin_all && reference.digest().is_none() && can_pin(&state, pinned));
+        return Ok(Some(ResolveImageResponse {
+            reference: pinned.unwrap_or_else(|| asked.to_owned()),
+            is_published: true,
+            replaces_published,
+            has_moved: Some(replaces_published),
+            ..Default::default()
+        }));
     }
     if !is_internal {
         return Ok(None);
@@ -58,6 +77,15 @@ pub(crate) async fn resolve(
         Ok(image) => Ok(Some(pinned_response(&image))),
         Err(reason) => warn(format!("cannot resolve image {asked} to a digest: {reason}")),
     }
+}
+
+/// Returns whether a published tag may be pinned. An older leader would not publish it, and an older node would ignore its
+/// own copy. An existing pin stays when such a node joins.
+fn can_pin(state: &State, pinned: &str) -> bool {
+    let nodes = state.nodes().filter_map(|node| node.description.as_ref()).map(|it| it.feature_level);
+    let mut levels = nodes.chain(state.cluster().map(|cluster| cluster.feature_level));
+    levels.all(|level| level >= RELEASES_LEVEL)
+        || state.services().any(|service| service.spec.task.container.image == pinned)
 }
 
 /// Returns the manifest that a name has in the catalog.

@@ -2,7 +2,7 @@
 //! and verifies credentials.
 
 use crate::{
-    images::{catalog_lookup, lookup::platforms_of, registries::Registries},
+    images::{catalog_lookup, lookup::platforms_of, of_store, registries::Registries},
     node::Node,
 };
 use proto::{
@@ -12,7 +12,7 @@ use proto::{
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;
-use worker_images::{BasicAuth, ImageStore, PullError, Reference, RemoteImage, log_in, look_up};
+use worker_images::{BasicAuth, ImageStore, PullError, Reference, RemoteImage, log_in};
 
 /// Timeout for resolving a tag, which takes up to five requests over several new TLS connections.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -25,17 +25,35 @@ pub async fn resolve(
     store: &ImageStore,
     request: ResolveImageRequest,
 ) -> Result<ResolveImageResponse, Status> {
-    let asked = request.reference;
+    let asked = request.reference.clone();
     // An image ID needs no digest, and the leader rejects an invalid name.
     let Ok(reference) = asked.parse::<Reference>() else {
         return Ok(ResolveImageResponse { reference: asked, ..Default::default() });
     };
-    if let Some(resolved) = catalog_lookup::resolve(node, store, &asked, &reference).await? {
-        return Ok(resolved);
+    match catalog_lookup::resolve(node, store, &request, &reference, true).await? {
+        Some(resolved) => Ok(resolved),
+        None => at_registry(node, store, request, &reference).await,
     }
-    let options = Registries::of(node).options(&reference, request.registry_login);
-    let reason = match timeout(RESOLVE_TIMEOUT, look_up(&reference, &options)).await {
-        Ok(Ok(found)) => return Ok(pinned_response(&found)),
+}
+
+/// Resolves an external image. A failure of the registry is a warning.
+pub(crate) async fn at_registry(
+    node: &Node,
+    store: &ImageStore,
+    request: ResolveImageRequest,
+    reference: &Reference,
+) -> Result<ResolveImageResponse, Status> {
+    let asked = request.reference;
+    if request.cluster_only {
+        return Ok(ResolveImageResponse { reference: asked, ..Default::default() });
+    }
+    let pulled = store.registry_digest(reference).await.map_err(|error| of_store(&error))?;
+    let options = Registries::of(node).options(reference, request.registry_login);
+    let reason = match timeout(RESOLVE_TIMEOUT, Box::pin(store.look_up(reference, &options))).await {
+        Ok(Ok(found)) => {
+            let has_moved = pulled.map(|pulled| found.pinned.digest() != Some(pulled));
+            return Ok(ResolveImageResponse { has_moved, ..pinned_response(&found) });
+        }
         Ok(Err(error)) => full_chain(&error),
         Err(_) => {
             format!("registry {} timed out after {} s", reference.registry(), RESOLVE_TIMEOUT.as_secs())

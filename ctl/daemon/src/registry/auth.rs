@@ -54,7 +54,7 @@ impl Credentials {
     pub(super) fn user(&self, state: &State) -> Result<User, ApiError> {
         let user = self.token.and_then(|token| authz::find(state, Proof::Token(token)));
         user.filter(|user| user.name.as_str() == self.name).cloned().ok_or_else(|| {
-            let message = "wrong user name, or unknown or revoked token: ask an admin for a new one (`shoal user create`)";
+            let message = "wrong user name, or expired, unknown or revoked token: ask an admin for a new one (`shoal user token --rotate`)";
             ApiError::new(Code::Unauthorized, message)
         })
     }

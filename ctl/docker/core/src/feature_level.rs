@@ -14,6 +14,10 @@ use proto::{
 const BIND_ANYWHERE: &str = "--mount bind-anywhere";
 /// The option that a stack may use at any level: the deployment then ignores it with a warning.
 pub const KERNEL_OPTIONS: &str = "KernelOptions";
+/// The option that limits a user token's lifetime.
+pub const TOKEN_EXPIRY: &str = "--expires";
+/// The option that limits a stack's lifetime.
+pub const STACK_TTL: &str = "--ttl";
 
 /// Returns the options of a service that need level 12 or 13.
 pub fn of_service(spec: &ServiceSpec) -> Vec<&'static str> {
@@ -69,8 +73,11 @@ pub fn of_cluster(spec: &ClusterSpec) -> Vec<&'static str> {
 pub fn check(options: &[&str], feature_level: u32) -> Result<(), Problems> {
     let mut problems = Problems::default();
     for option in options {
-        let needed =
-            if [BIND_ANYWHERE, KERNEL_OPTIONS].contains(option) { VOLUMES_LEVEL } else { INGRESS_LEVEL };
+        let needed = if [BIND_ANYWHERE, KERNEL_OPTIONS, TOKEN_EXPIRY, STACK_TTL].contains(option) {
+            VOLUMES_LEVEL
+        } else {
+            INGRESS_LEVEL
+        };
         if feature_level < needed {
             let error = format!(
                 "needs feature level {needed}, but the cluster has level {feature_level}: upgrade all managers first"

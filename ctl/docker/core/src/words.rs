@@ -13,6 +13,29 @@ pub struct WordError {
     known: Vec<&'static str>,
 }
 
+/// Returns the outcome of a release.
+pub fn release(state: wire::release::State) -> &'static str {
+    use wire::release::State;
+    match state {
+        State::Running => "running",
+        State::Succeeded => "succeeded",
+        State::Failed => "failed",
+        State::Superseded => "superseded",
+        State::Unspecified => "unknown",
+    }
+}
+
+/// Returns the user who started a release, or `(local)` for a manager's socket.
+pub fn release_user(release: &wire::Release) -> &str {
+    if release.user.is_empty() { "(local)" } else { &release.user }
+}
+
+/// Abbreviates a Git commit, and keeps a suffix such as `-dirty`.
+pub fn short_commit(commit: &str) -> String {
+    let digits = commit.bytes().take_while(u8::is_ascii_hexdigit).count();
+    if digits < 40 { commit.to_owned() } else { format!("{}{}", &commit[..8], &commit[digits..]) }
+}
+
 /// The one of `all` that a word names; the default for none.
 pub fn read<T: Copy + Default>(
     all: &[T],

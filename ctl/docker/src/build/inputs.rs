@@ -2,6 +2,7 @@
 
 use super::{
     Builds,
+    file_send::Outputs,
     file_sync::{ListError, SyncedDirectory},
     session::Session,
     spool::{self, Chunks},
@@ -12,7 +13,7 @@ use build_core::dockerfile::MAX_BYTES;
 use docker_core::build::{BuildSpec, ContextSource, Directory, files};
 use proto::error_chain::compact_chain;
 use proto::wire::{BuildEvent, BuildOptions, BuildResult, RegistryLogin, build_event::Kind};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc};
 use tokio::{sync::mpsc, task::spawn_blocking};
 use tonic::Status;
 
@@ -40,6 +41,7 @@ struct ClientProvider {
     /// The content of `NAME.dockerignore` next to the Dockerfile, which replaces the main context's `.dockerignore`.
     ignore_file: Option<Vec<u8>>,
     logins: Vec<RegistryLogin>,
+    outputs: Option<Outputs>,
 }
 
 impl Inputs {
@@ -50,7 +52,9 @@ impl Inputs {
         body: Option<Chunks>,
         logins: Vec<RegistryLogin>,
     ) -> Result<Self, Status> {
-        let BuildSpec { mut options, context, dockerfile, mut directories, session, warnings, .. } = spec;
+        let BuildSpec {
+            mut options, context, dockerfile, mut directories, session, warnings, outputs, ..
+        } = spec;
         let session = match session {
             Some(id) => Some(builds.shared.sessions.wait_for(&builds.owner, &id).await?),
             None => None,
@@ -77,8 +81,9 @@ impl Inputs {
             }
             (ContextSource::Upload(_) | ContextSource::Remote, _) => None,
         };
+        let outputs = Outputs::new(outputs, &builds.shared.spool_directory)?;
         let mut provider =
-            ClientProvider { builds, session, archive: None, directories, ignore_file, logins };
+            ClientProvider { builds, session, archive: None, directories, ignore_file, logins, outputs };
         if let Some(chunks) = chunks {
             let mut archive = spool::receive(chunks, provider.builds.shared.spool_directory.clone()).await?;
             if options.dockerfile.is_none() {
@@ -106,7 +111,17 @@ impl Inputs {
             // Without a receiver, the build is about to be dropped.
             let _ = events.send(BuildEvent { step: 0, kind: Some(Kind::Warning(warning)) }).await;
         }
-        build_client::build(backend.builder(), self.options, Arc::new(self.provider), events).await
+        let provider = Arc::new(self.provider);
+        let built = build_client::build(backend.builder(), self.options, provider.clone(), events).await?;
+        if let (Some(outputs), Some(session)) = (&provider.outputs, &provider.session) {
+            outputs.send(session).await.map_err(|status| {
+                Status::new(
+                    status.code(),
+                    format!("cannot send the output to the client: {}", status.message()),
+                )
+            })?;
+        }
+        Ok(built)
     }
 }
 
@@ -184,6 +199,10 @@ impl Provider for ClientProvider {
         }
         let archive = self.archive.clone().filter(|_| name.is_empty());
         archive.ok_or_else(|| format!("the client has no build context {name:?}"))
+    }
+
+    fn store_files(&self, chunk: &[u8]) -> io::Result<()> {
+        self.outputs.as_ref().ok_or(io::ErrorKind::Unsupported)?.store(chunk)
     }
 
     async fn secret(&self, id: &str) -> Result<Option<Vec<u8>>, String> {

@@ -3,6 +3,7 @@
 mod byte_stream;
 mod control;
 pub mod endpoints;
+mod file_send;
 mod file_sync;
 mod gateway;
 pub mod grpc;

@@ -12,6 +12,7 @@ mod priority;
 mod process;
 mod rebalance;
 mod rules;
+mod run;
 mod schedule;
 mod task;
 mod update;
@@ -28,6 +29,7 @@ pub use priority::PriorityArgs;
 pub use process::ProcessArgs;
 pub use rebalance::RebalanceArg;
 pub use rules::RulesArgs;
+pub use run::ServiceRunArgs;
 pub use schedule::ScheduleArgs;
 pub use task::{RestartArgs, RollbackArgs, RolloutArgs, TaskArgs};
 pub use update::UpdateArgs;
@@ -47,6 +49,8 @@ pub enum ServiceCommand {
     Ps(PsArgs),
     /// Show detailed information about services
     Inspect(ServiceInspectArgs),
+    /// Run a one-off command in a new task with a service's image, settings and volumes
+    Run(Box<ServiceRunArgs>),
     /// Scale services to a number of replicas
     Scale(ScaleArgs),
     /// Scale a service automatically by load or schedule

@@ -118,7 +118,8 @@ pub struct RolloutArgs {
     /// Time to monitor each updated task for failure [default: 5s]
     #[arg(long, value_name = "DURATION")]
     pub update_monitor: Option<String>,
-    /// Order in which an update replaces a task: start-first or stop-first [default: stop-first]
+    /// Order in which an update replaces a task: start-first or stop-first [default: start-first for a new
+    /// stateless service with a route, otherwise stop-first]
     #[arg(long, value_name = "ORDER")]
     pub update_order: Option<String>,
     /// Number of canary tasks to update first; the rest wait for 'service promote' [default: 0]
@@ -158,7 +159,7 @@ pub struct RollbackArgs {
     /// Time to monitor each rolled-back task for failure [default: 5s]
     #[arg(long, value_name = "DURATION")]
     pub rollback_monitor: Option<String>,
-    /// Order in which a rollback replaces a task: start-first or stop-first [default: stop-first]
+    /// Order in which a rollback replaces a task: start-first or stop-first [default: the update order]
     #[arg(long, value_name = "ORDER")]
     pub rollback_order: Option<String>,
     /// Time allowed for a rolled-back task to start running before it counts as failed; 0s means no deadline

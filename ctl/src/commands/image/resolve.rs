@@ -23,14 +23,21 @@ pub fn login(session: &Session, args: &ImageArgs, image: &str) -> Result<Option<
     Ok(login)
 }
 
-/// Asks for one image. Whatever goes wrong is only a warning: nodes find images by themselves too.
+/// Resolves an image to a digest. A failure is only a warning, because nodes can resolve tags too.
 pub async fn resolve(client: &Client, image: &str, login: Option<&RegistryLogin>) -> ResolveImageResponse {
-    let request = ResolveImageRequest { reference: image.to_owned(), registry_login: login.cloned() };
+    let request = ResolveImageRequest { registry_login: login.cloned(), ..Default::default() };
+    send(client, image, request).await
+}
+
+/// Resolves an image only if it is local to the manager or stored in the cluster.
+pub async fn in_cluster(client: &Client, image: &str) -> ResolveImageResponse {
+    send(client, image, ResolveImageRequest { cluster_only: true, ..Default::default() }).await
+}
+
+async fn send(client: &Client, image: &str, options: ResolveImageRequest) -> ResolveImageResponse {
+    let request = ResolveImageRequest { reference: image.to_owned(), pin_all: true, ..options };
     let resolved = match client.manager_images() {
-        // The manager queries no registry, so it gets no credentials.
-        Some(mut manager) => {
-            manager.resolve_image(ResolveImageRequest { registry_login: None, ..request }).await
-        }
+        Some(mut manager) => manager.resolve_image(request).await,
         None => client.node().resolve_image(request).await,
     };
     let warning = match resolved {

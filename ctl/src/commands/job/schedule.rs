@@ -1,7 +1,7 @@
 //! `job ls`, `history`, `start`, `suspend` and `resume`.
 
 use crate::{
-    args::job::{JobHistoryArgs, JobListArgs, JobNames},
+    args::job::{JobHistoryArgs, JobListArgs, JobNames, JobStartArgs},
     commands::{Session, service::edit::edit, several::Refusals},
     error::CliError,
     output::{jobs, listing, times},
@@ -48,7 +48,7 @@ fn unscheduled(spec: &ServiceSpec) -> Problems {
 }
 
 /// Runs jobs now.
-pub async fn start(session: &Session, args: JobNames) -> Result<(), CliError> {
+pub async fn start(session: &Session, args: JobStartArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     let mut refusals = Refusals::default();
     for job in args.jobs {

@@ -6,7 +6,7 @@ use crate::{
     client::Client,
     commands::{cluster_support, image::resolve},
     error::CliError,
-    output::start_first,
+    output::{quote::one_line, start_first},
     spec::{self, Surroundings},
     stack::NAMESPACE,
 };
@@ -30,6 +30,9 @@ pub async fn run(session: &Session, args: CreateArgs) -> Result<(), CliError> {
     session.printer.line(&service.id)?;
     if let Some(notice) = start_first::notice(&service) {
         session.printer.note(&notice);
+    }
+    for warning in &service.warnings {
+        session.printer.note(&format!("shoal: warning: {}", one_line(warning)));
     }
     converge::wait_with_routes(session, client, &service, &args.wait).await
 }

@@ -39,7 +39,13 @@ pub struct Wanted<'a> {
 
 /// Shows the output of a service or task.
 pub async fn run(session: &Session, args: LogsArgs) -> Result<(), CliError> {
-    let options = options(wanted(&args), times::now_ms())?;
+    let (options, style) = parse(&args)?;
+    show(session, &session.client().await?, args.target, options, style).await
+}
+
+/// Returns the selection of lines and their style.
+pub fn parse(args: &LogsArgs) -> Result<(LogOptions, Style), Problems> {
+    let options = options(wanted(args), times::now_ms())?;
     let style = Style {
         raw: args.raw,
         timestamps: args.timestamps,
@@ -47,7 +53,7 @@ pub async fn run(session: &Session, args: LogsArgs) -> Result<(), CliError> {
         task_ids: !args.no_task_ids,
         shorten: !args.no_trunc,
     };
-    show(session, &session.client().await?, args.target, options, style).await
+    Ok((options, style))
 }
 
 /// Shows the lines of all tasks of a service, or of one.
@@ -58,17 +64,35 @@ pub async fn show(
     options: LogOptions,
     style: Style,
 ) -> Result<(), CliError> {
+    show_all(session, client, vec![target], options, style).await
+}
+
+/// Prints the merged logs of several services or tasks.
+pub async fn show_all(
+    session: &Session,
+    client: &Client,
+    targets: Vec<String>,
+    options: LogOptions,
+    style: Style,
+) -> Result<(), CliError> {
     let mut output = Output { session, client, composer: Composer::new(style), nodes: Vec::new() };
     if !style.raw {
         let answer = client.control().list_nodes(ListNodesRequest {}).await.map_err(CliError::cluster)?;
         output.nodes = answer.into_inner().nodes;
     }
-    let service = GetServiceRequest { service: target.clone() };
-    let is_task = !options.follow && client.control().get_service(service).await.is_err();
+    let is_task = match targets.as_slice() {
+        [target] if !options.follow => {
+            client.control().get_service(GetServiceRequest { service: target.clone() }).await.is_err()
+        }
+        _ => false,
+    };
     let mut order = LogOrder::new(options.follow || is_task);
-    let request = LogsRequest { target, options: Some(options) };
-    let chunks = client.control().logs(request).await.map_err(CliError::cluster)?.into_inner();
-    let mut chunks = pin!(chunks.timeout(PAUSE));
+    let mut streams = Vec::new();
+    for target in targets {
+        let request = LogsRequest { target, options: Some(options) };
+        streams.push(client.control().logs(request).await.map_err(CliError::cluster)?.into_inner());
+    }
+    let mut chunks = pin!(futures::stream::select_all(streams).timeout(PAUSE));
     let ended = loop {
         match chunks.next().await {
             Some(Ok(Ok(chunk))) => output.chunks(order.add(chunk)).await?,

@@ -16,6 +16,7 @@ mod ps;
 mod rm;
 mod rollback;
 mod rollout;
+mod run;
 mod scale;
 mod update;
 
@@ -29,6 +30,7 @@ pub async fn run(session: &Session, command: ServiceCommand) -> Result<(), CliEr
         ServiceCommand::Ls(args) => ls::run(session, args).await,
         ServiceCommand::Ps(args) => ps::run(session, args).await,
         ServiceCommand::Inspect(args) => inspect::run(session, args).await,
+        ServiceCommand::Run(args) => run::run(session, *args).await,
         ServiceCommand::Scale(args) => scale::run(session, args).await,
         ServiceCommand::Autoscale(args) => autoscale::run(session, *args).await,
         ServiceCommand::Update(args) => update::run(session, *args).await,

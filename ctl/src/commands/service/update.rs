@@ -6,12 +6,13 @@ use crate::{
     client::Client,
     commands::image::resolve,
     error::CliError,
-    output::start_first,
+    output::{quote::one_line, start_first},
     spec::{self, NetworkIds},
 };
 use proto::{
+    image_reference::Parts,
     model::Problems,
-    wire::{GetServiceRequest, RegistryLogin, ServiceSpec},
+    wire::{GetServiceRequest, RegistryLogin, ResolveImageResponse, ServiceSpec},
 };
 use std::cell::Cell;
 
@@ -33,6 +34,9 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     let login = login(session, &client, &args).await?;
     let resolved = match args.image.as_ref().filter(|_| !args.task.image.no_resolve_image) {
         Some(image) => Some(resolve::resolve(&client, image, login.as_ref()).await),
+        None if args.force && !args.task.image.no_resolve_image => {
+            reloaded_image(session, &client, &args.service).await?
+        }
         None => None,
     };
     resolved.iter().for_each(|resolved| resolve::warn(session, resolved));
@@ -41,7 +45,13 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     let change = |spec: &mut ServiceSpec| {
         let before = spec.clone();
         spec::edit(&args, &networks, spec, &own_variable)?;
-        resolved.iter().for_each(|resolved| resolve::apply(resolved, spec));
+        // Adding the digest of a published image that already runs would replace the tasks for nothing. The manager's copy
+        // of an external tag can be newer than the tasks', so that is always pinned.
+        if let Some(resolved) = &resolved
+            && (!resolved.is_published || resolved.has_moved != Some(false) || spec.task != before.task)
+        {
+            resolve::apply(resolved, spec);
+        }
         differs.set(differs.get() || *spec != before);
         previous.set(before);
         Ok(())
@@ -62,7 +72,33 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     if let Some(notice) = start_first::notice(&service) {
         session.printer.note(&notice);
     }
+    for warning in &service.warnings {
+        session.printer.note(&format!("shoal: warning: {}", one_line(warning)));
+    }
     converge::wait_with_routes(session, client, &service, &args.wait).await
+}
+
+/// Returns the new image under the published tag that a service is pinned to. Scripts load an image and then run `--force`.
+async fn reloaded_image(
+    session: &Session,
+    client: &Client,
+    service: &str,
+) -> Result<Option<ResolveImageResponse>, CliError> {
+    let request = GetServiceRequest { service: service.to_owned() };
+    let found = client.control().get_service(request).await.map_err(CliError::cluster)?.into_inner();
+    let spec = found.spec.unwrap_or_default();
+    let image = resolve::image_of(&spec);
+    let Some((tag, digest)) = image.split_once('@').filter(|_| Parts::split(image).tag.is_some()) else {
+        return Ok(None);
+    };
+    let current = resolve::in_cluster(client, tag).await;
+    let is_reloaded = current.is_published
+        && Parts::split(&current.reference).digest != Some(digest)
+        && (current.replaces_published || resolve::in_cluster(client, image).await.is_published);
+    if is_reloaded {
+        session.printer.note(&format!("shoal: service {service} gets the new image of {tag}"));
+    }
+    Ok(is_reloaded.then_some(current))
 }
 
 /// The login for the registry of the image that the service is to have, or has.

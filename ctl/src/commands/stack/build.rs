@@ -9,7 +9,8 @@ use crate::{
     error::{CliError, ComposeErrors},
     parse::choice::ResolveImage,
     stack::{
-        builds::{input, is_built},
+        build_source::{self, BuildSource},
+        builds::{input, is_built, shared_repository},
         image_source::{BuildMode, Candidate, ImageSource, is_same_image},
         scoped,
     },
@@ -49,6 +50,8 @@ pub struct Plan<'a> {
     origins: BTreeMap<&'a str, &'a str>,
     /// The references of the finished builds.
     built: BTreeMap<&'a str, String>,
+    /// The inputs of the finished builds.
+    sources: BTreeMap<&'a str, BuildSource>,
 }
 
 impl<'a> Plan<'a> {
@@ -68,6 +71,7 @@ impl<'a> Plan<'a> {
             pending: BTreeMap::new(),
             origins: BTreeMap::new(),
             built: BTreeMap::new(),
+            sources: BTreeMap::new(),
         };
         if project.services.values().all(|service| service.build.is_none()) {
             return Ok(plan);
@@ -185,6 +189,11 @@ impl<'a> Plan<'a> {
                 self.origins.insert(user.key.as_str(), owner.key.as_str());
             }
         }
+        for step in services.values() {
+            if let Some(origin) = step.image_owner().and_then(|owner| self.origins.get(owner).copied()) {
+                self.origins.insert(step.key.as_str(), origin);
+            }
+        }
     }
 
     /// Returns whether any build has yet to run.
@@ -229,18 +238,54 @@ impl<'a> Plan<'a> {
                 input.options.build_args.extend(overrides.build_args.iter().cloned());
                 inputs.push((key, input));
             }
-            let (groups, inputs): (Vec<Vec<&'a str>>, Vec<BuildInput>) =
+            let (groups, mut inputs): (Vec<Vec<&'a str>>, Vec<BuildInput>) =
                 deduplicate(inputs).into_iter().unzip();
+            let mut sources = Vec::new();
+            for (keys, input) in groups.iter().zip(&mut inputs) {
+                input.options.repository = shared_repository(&self.read.stack, keys);
+                sources.push(self.source_of(keys[0], input));
+            }
             let repositories: Vec<String> =
                 inputs.iter().map(|input| input.options.repository.clone()).collect();
             let named = groups.iter().map(|keys| keys.join(",")).zip(inputs).collect();
             let results = builds::run(session, named, overrides.progress).await?;
-            for ((keys, repository), result) in groups.into_iter().zip(repositories).zip(results) {
+            for (((keys, repository), source), result) in
+                groups.into_iter().zip(repositories).zip(sources).zip(results)
+            {
+                let source = source.and(&result.source_digest);
+                self.sources.extend(keys.iter().map(|key| (*key, source.clone())));
                 self.built
                     .extend(keys.into_iter().map(|key| (key, format!("{repository}@{}", result.digest))));
             }
         }
         Ok(())
+    }
+
+    /// Returns the inputs that the builder leaves to the client: the contexts that are images.
+    fn source_of(&self, key: &str, input: &BuildInput) -> BuildSource {
+        let mut source =
+            BuildSource::new(!input.options.no_cache && input.options.no_cache_stages.is_empty());
+        let services = BTreeMap::from_iter(self.service_contexts(key));
+        for (name, image) in input.contexts.iter().filter(|(_, it)| it.starts_with("docker-image://")) {
+            source = match services.get(name.as_str()).and_then(|service| self.sources.get(service)) {
+                Some(other) => source.and(name).and_build(other),
+                None => source.and(name).and(image),
+            };
+        }
+        source
+    }
+
+    /// Returns a deployed service whose image has the same source as a finished build, and is still in the cluster.
+    async fn with_same_source(&self, client: &Client, origin: &str, service: &str) -> Option<&ServiceSpec> {
+        let (stack, source) = (&self.read.stack, self.sources.get(origin)?);
+        // A new service gets the image of those that share its build.
+        let same = self
+            .deployed
+            .get(service)
+            .into_iter()
+            .chain(self.deployed.values())
+            .find(|spec| is_built(stack, image_of(spec)) && source.matches(spec))?;
+        resolve::in_cluster(client, image_of(same)).await.warning.is_empty().then_some(same)
     }
 
     /// Returns the contexts of a build that are services, each with the service that provides the image.
@@ -291,7 +336,12 @@ impl<'a> Plan<'a> {
                         .or(provider)
                 }
             };
+            let kept = match kept {
+                Some(kept) => Some(kept),
+                None => self.with_same_source(client, origin, &spec.name).await,
+            };
             if let Some(kept) = kept {
+                build_source::inherit(kept, spec);
                 resolve::apply(&super::images::as_it_is(kept), spec);
             } else if let Some(built) = built {
                 if !resolved.contains_key(built.as_str()) {
@@ -306,6 +356,7 @@ impl<'a> Plan<'a> {
                     );
                 }
                 resolve::apply(&resolved[built.as_str()], spec);
+                self.sources[origin].record(spec);
             }
         }
         Ok(())
@@ -327,12 +378,16 @@ async fn exists(
 ) -> bool {
     let may_pull = policy != PullPolicy::Never;
     let is_external = registry_of(image) != CLUSTER_REGISTRY;
-    // Through a context, only the cluster's images are resolved. A name without a namespace is usually a local one.
+    // Through a context, only the cluster's images are checked. A name without a namespace is usually a local one.
     let is_unverifiable = client.manager_images().is_some() && is_external && image.contains('/');
     if may_pull && (matches!(when, ResolveImage::Never) || is_unverifiable) {
         return true;
     }
-    let resolved = resolve::resolve(client, image, request.registry_logins.get(service)).await;
+    let resolved = if client.manager_images().is_some() {
+        resolve::in_cluster(client, image).await
+    } else {
+        resolve::resolve(client, image, request.registry_logins.get(service)).await
+    };
     resolved.is_published || (resolved.reference.contains('@') && (may_pull || !is_external))
 }
 

@@ -1,119 +1,196 @@
-//! Waiting until every service of a stack is as asked for, and showing how far they are.
+//! Waits for a stack's release and services, and shows their progress.
 
-use super::Session;
+use super::{Session, release};
 use crate::{
     args::service::WaitArgs,
     client::Client,
     commands::{
         route,
         service::{
-            converge::{Watch, hostnames, not_converged, sleep_until},
+            converge::{Watch, hostnames, sleep_until},
             display::Display,
+            logs,
         },
     },
-    error::{CliError, StackNotConverged},
+    error::{CliError, NotConverged, StackNotConverged},
     output::{
-        progress::{Failure, Goal, Outcome, Progress},
-        stack_progress::{self, Part},
+        deploy_summary::DeployOutcome,
+        progress::{Failure, Goal, Outcome, Progress, Step},
+        releases,
+        stack_progress::{self, Part, PlainLog},
+        stack_verdict::{Failures, Member, Verdict},
         times,
     },
 };
-use futures::stream::{self, StreamExt};
-use proto::wire::Service;
-use std::{pin::pin, time::Duration};
+use futures::stream::{self, LocalBoxStream, SelectAll, StreamExt};
+use proto::wire::{Release, ReleaseService, RolloutState, Service, ServiceView, StackSpec};
+use std::pin::pin;
 
-/// How long the others are looked at after one service has failed, so that what fails for the same reason is told too.
-const FURTHER_FAILURES: Duration = Duration::from_secs(2);
-
-/// Waits for all services, and then for their routes.
-pub async fn wait(
-    session: &Session,
-    client: Client,
-    stack: &str,
-    services: &[Service],
-    args: &WaitArgs,
-) -> Result<(), CliError> {
-    let mut parts = Vec::new();
-    for service in services {
-        let progress = Progress::new(Goal::Spec, service, hostnames(session, &client, service).await?);
-        parts.push((progress, Part { name: service_name(service), step: None }));
-    }
-    let watches = services.iter().enumerate().map(|(nth, service)| {
-        let watch = Watch::new(session, client.clone(), service);
-        let views = stream::unfold(Some(watch), move |watch| async move {
-            let mut watch = watch?;
-            match watch.next().await.cloned() {
-                Ok(view) => Some(((nth, Ok(view)), Some(watch))),
-                Err(error) => Some(((nth, Err(error)), None)),
-            }
-        });
-        Box::pin(views)
-    });
-    let mut views = stream::select_all(watches);
-    let mut display = Display::new(&session.printer, args.quiet);
-    let mut interrupted = pin!(tokio::signal::ctrl_c());
-    let mut failures: Vec<(usize, Failure)> = Vec::new();
-    let mut give_up_ms: Option<i64> = None;
-    loop {
-        let look_again_ms =
-            parts.iter().filter_map(|(_, part)| part.step.as_ref()?.look_again_ms).chain(give_up_ms).min();
-        let now_ms = tokio::select! {
-            // Views are taken from their streams whole or not at all.
-            Some((nth, view)) = views.next() => {
-                let now_ms = times::now_ms();
-                let (progress, part) = &mut parts[nth];
-                if let Some(step) = progress.view(&view?, now_ms) {
-                    part.step = Some(step);
-                }
-                now_ms
-            }
-            () = sleep_until(look_again_ms) => times::now_ms(),
-            signal = &mut interrupted => {
-                signal.map_err(CliError::Signal)?;
-                session.printer.note(&format!(
-                    "shoal: stopped waiting; stack {stack} continues to converge in the background. Check it with: shoal stack ps {stack}"
-                ));
-                return Ok(());
-            }
-        };
-        for (nth, (progress, part)) in parts.iter_mut().enumerate() {
-            part.step = progress.look(now_ms).or(part.step.take());
-            if let Some(Outcome::Failed(failure)) = part.step.as_ref().and_then(|step| step.outcome.as_ref())
-                && !failures.iter().any(|(known, _)| *known == nth)
-            {
-                failures.push((nth, failure.clone()));
-            }
-        }
-        display.show(&stack_progress::together(parts.iter().map(|(_, part)| part)));
-        let arrived = |step: &crate::output::progress::Step| {
-            matches!(step.outcome, Some(Outcome::Converged | Outcome::Held(_)))
-        };
-        if parts.iter().all(|(_, part)| part.step.as_ref().is_some_and(arrived)) {
-            for (_, part) in &parts {
-                if let Some(Outcome::Held(why)) = part.step.as_ref().and_then(|step| step.outcome.as_ref()) {
-                    session.printer.note(&format!("service {}: {why}", part.name));
-                }
-            }
-            display.done(&format!("verify: Stack {stack} converged"));
-            return route::report(session, client.clone(), services, args).await;
-        }
-        if !failures.is_empty() {
-            let until =
-                *give_up_ms.get_or_insert(now_ms + i64::try_from(FURTHER_FAILURES.as_millis()).unwrap_or(0));
-            let undecided =
-                parts.iter().any(|(_, part)| part.step.as_ref().is_none_or(|step| step.outcome.is_none()));
-            if now_ms >= until || !undecided {
-                break;
-            }
-        }
-    }
-    let mut errors = Vec::new();
-    for (nth, failure) in failures {
-        errors.push(not_converged(&client, &services[nth], failure).await);
-    }
-    Err(StackNotConverged { stack: stack.to_owned(), services: errors }.into())
+/// The wait for one deployment or rollback.
+pub struct Wait<'a> {
+    pub session: &'a Session,
+    pub spec: &'a StackSpec,
+    pub services: &'a [Service],
+    pub args: &'a WaitArgs,
+    pub rollback_on_failure: bool,
 }
 
-fn service_name(service: &Service) -> String {
-    service.spec.as_ref().map_or_else(|| service.id.clone(), |spec| spec.name.clone())
+impl Wait<'_> {
+    /// Waits for the services, and then for their routes. Keeps `release` current, and `client` connected.
+    pub async fn run(
+        &self,
+        client: &mut Client,
+        release: &mut Option<Release>,
+    ) -> Result<DeployOutcome, CliError> {
+        let stack = &self.spec.name;
+        let outcome = match self.follow(client, release).await? {
+            None => {
+                self.session.printer.note(&format!(
+                    "shoal: stopped waiting; stack {stack} continues to converge in the background. Check it with: shoal stack ps {stack}"
+                ));
+                return Ok(DeployOutcome::Running);
+            }
+            Some(Verdict::Converged) => DeployOutcome::Succeeded,
+            Some(Verdict::Held) => DeployOutcome::AwaitingPromotion,
+            Some(Verdict::Failed(failures)) => {
+                let mut services = Vec::new();
+                for (service, Failure { reason, task, is_paused }) in failures {
+                    let log = match task {
+                        Some(task) => logs::last_lines(client, task).await,
+                        None => Vec::new(),
+                    };
+                    services.push(NotConverged { service, reason, log, is_paused });
+                }
+                let notes = release.as_ref().map(|it| releases::consequences(stack, it)).unwrap_or_default();
+                return Err(StackNotConverged { stack: stack.clone(), services, notes }.into());
+            }
+        };
+        if !self.args.quiet {
+            self.session.printer.note(&format!("verify: Stack {stack} converged"));
+        }
+        route::report(self.session, client.clone(), self.services, self.args).await?;
+        Ok(outcome)
+    }
+
+    /// Shows the progress until there is a verdict. Returns `None` after Ctrl-C.
+    async fn follow(
+        &self,
+        client: &mut Client,
+        release: &mut Option<Release>,
+    ) -> Result<Option<Verdict>, CliError> {
+        let session = self.session;
+        let mut progress = Vec::new();
+        for service in self.services {
+            progress.push(Progress::new(Goal::Spec, service, hostnames(session, client, service).await?));
+        }
+        let mut members: Vec<Member> =
+            self.services.iter().map(|it| new_member(it, release.as_ref())).collect();
+        let mut updates = release::updates(session, client.clone(), &self.spec.name, release.clone());
+        let mut views = SelectAll::new();
+        let mut failures = Failures { awaits_release: self.rollback_on_failure, ..Default::default() };
+        let mut display = Display::new(&session.printer, self.args.quiet);
+        let mut plain = session.printer.drawing_size().is_none().then(PlainLog::default);
+        let mut interrupted = pin!(tokio::signal::ctrl_c());
+        loop {
+            let now_ms = times::now_ms();
+            for (index, member) in members.iter_mut().enumerate() {
+                let service = &self.services[index];
+                match entry(release.as_ref(), &member.part.name) {
+                    _ if member.is_applied => {
+                        member.part.step = progress[index].look(now_ms).or(member.part.step.take())
+                    }
+                    Some(entry) if entry.withdrawn => {}
+                    Some(entry) if !entry.waiting_for.is_empty() => {
+                        let reason = format!("{}; the current tasks stay", entry.waiting_for);
+                        member.part.step = Some(stack_progress::pending(service.desired_tasks, &reason));
+                    }
+                    _ => {
+                        member.is_applied = true;
+                        views.push(watch(Watch::new(session, client.clone(), service), index));
+                    }
+                }
+            }
+            let all = stack_progress::together(members.iter().map(|member| &member.part));
+            match &mut plain {
+                Some(log) => {
+                    members.iter().filter_map(|it| log.change(&it.part)).for_each(|line| display.done(&line))
+                }
+                None => display.show(&all),
+            }
+            if let Some(verdict) = failures.verdict(self.spec, release.as_ref(), &members, now_ms) {
+                self.note_canaries(&members);
+                return Ok(Some(verdict));
+            }
+            let wake_ms =
+                all.look_again_ms.into_iter().chain(failures.deadline_ms.filter(|at| *at > now_ms)).min();
+            tokio::select! {
+                // The streams keep their pending RPCs when another branch wins.
+                Some((index, view)) = views.next() => observe(&mut members, &mut progress, index, view)?,
+                Some(update) = updates.next() => {
+                    let (connected, current) = update?;
+                    *client = connected;
+                    *release = Some(current);
+                }
+                () = sleep_until(wake_ms) => {}
+                signal = &mut interrupted => return signal.map(|()| None).map_err(CliError::Signal),
+            }
+        }
+    }
+
+    fn note_canaries(&self, members: &[Member]) {
+        for member in members {
+            if let Some(Outcome::Held(reason)) = member.outcome() {
+                self.session.printer.note(&format!("service {}: {reason}", member.part.name));
+            }
+        }
+    }
+}
+
+fn new_member(service: &Service, release: Option<&Release>) -> Member {
+    let name = service.spec.as_ref().map_or(&service.id, |spec| &spec.name).clone();
+    let is_retried =
+        entry(release, &name).is_some_and(|it| it.is_step || (it.changed && service.job.is_some()));
+    Member { part: Part { name, step: None }, is_applied: false, is_retried, is_rolling_back: false }
+}
+
+fn entry<'a>(release: Option<&'a Release>, name: &str) -> Option<&'a ReleaseService> {
+    release?.services.iter().find(|service| service.name == name)
+}
+
+/// Streams the views of the service with this index, up to the first error.
+fn watch(watch: Watch<'_>, index: usize) -> LocalBoxStream<'_, (usize, Result<ServiceView, CliError>)> {
+    let views = stream::unfold(Some(watch), move |watch| async move {
+        let mut watch = watch?;
+        let view = watch.next().await.cloned();
+        let rest = view.is_ok().then_some(watch);
+        Some(((index, view), rest))
+    });
+    views.boxed_local()
+}
+
+/// Applies a view to the service with this index.
+fn observe(
+    members: &mut [Member],
+    progress: &mut [Progress],
+    index: usize,
+    view: Result<ServiceView, CliError>,
+) -> Result<(), CliError> {
+    let (member, progress) = (&mut members[index], &mut progress[index]);
+    match view {
+        Ok(view) => {
+            let rollout = view.service.as_ref().and_then(|service| service.rollout.as_ref());
+            member.is_rolling_back = rollout.is_some_and(|it| it.state() == RolloutState::RollbackStarted);
+            member.part.step = progress.view(&view, times::now_ms()).or(member.part.step.take());
+        }
+        // The service was removed. If a rollback did that, the release has the cause to report.
+        Err(CliError::NotConverged(NotConverged { reason, .. })) => {
+            let step = stack_progress::pending(1, &reason);
+            let outcome = Some(Outcome::Failed(Failure { reason, task: None, is_paused: false }));
+            progress.end(Step { outcome, ..step });
+            member.is_rolling_back = false;
+            member.is_retried = false;
+        }
+        Err(error) => return Err(error),
+    }
+    Ok(())
 }

@@ -3,7 +3,8 @@
 use super::{
     Session,
     build::{Overrides, Plan},
-    converge, diff, images, left_over, project, project_files,
+    converge::Wait,
+    diff, images, left_over, project, project_files, release, rollback,
 };
 use crate::{
     args::stack::DeployArgs,
@@ -11,8 +12,12 @@ use crate::{
     client::Client,
     commands::{cluster_support, image::resolve, route},
     error::CliError,
-    output::{stack_changes, start_first},
+    output::{
+        deploy_summary::{DeployOutcome, Summary},
+        json, stack_changes, start_first,
+    },
 };
+use docker_core::feature_level::STACK_TTL;
 use proto::{
     network_promotion::promote,
     wire::{ApplyStackRequest, ApplyStackResponse, StackSpec},
@@ -20,10 +25,37 @@ use proto::{
 
 /// Builds a stack's images, applies its spec, and waits for it to converge.
 pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
+    let mut applied = ApplyStackResponse::default();
+    let result = match apply(session, &args).await {
+        Ok(None) => return Ok(()),
+        Ok(Some((client, response))) => {
+            applied = response;
+            follow(session, client, &args, &mut applied).await
+        }
+        Err(error) => Err(error),
+    };
+    if args.format.is_none() {
+        return result.map(drop);
+    }
+    let summary = Summary::new(&applied, result.as_ref().copied().map_err(CliError::report));
+    // A closed pipe must not hide the failure of the deployment.
+    let printed = session.printer.data(json::indented(&summary)?);
+    result?;
+    Ok(printed?)
+}
+
+/// Builds and applies the stack, and prints the changes. Returns `None` after a dry run.
+async fn apply(
+    session: &Session,
+    args: &DeployArgs,
+) -> Result<Option<(Client, ApplyStackResponse)>, CliError> {
     let when = images::when(&args.resolve_image)?;
     let read = project::read(&args.project, args.stack.as_deref())?;
     let mut request = read.request(session, args.prune, args.dry_run)?;
     let client = session.client().await?;
+    request.release = Some(release::options(&client, &args.release, &read.checkout.directory).await?);
+    request.ttl_ms = args.ttl;
+    cluster_support::require(&client, args.ttl.map(|_| STACK_TTL).as_slice()).await?;
     read.require_support(&client, request.spec.get_or_insert_default()).await?;
     let archives =
         project_files::plan(session, &client, &read, &mut request, args.project_files.limit).await?;
@@ -45,7 +77,7 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
         read.reconcile(&client, spec, &plan.deployed()).await?;
         read.drop_rejected(&client, &mut trial, &plan.deployed()).await;
         client.control().apply_stack(trial).await.map_err(|status| read.rejection(status))?;
-        plan.build(session, &overrides(&args)).await?;
+        plan.build(session, &overrides(args)).await?;
     }
     let spec = request.spec.get_or_insert_default();
     plan.apply(&client, spec).await?;
@@ -54,25 +86,54 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     project::print_warnings(session, &read.reconcile(&client, spec, &pinned.services).await?);
     project::print_warnings(session, &read.drop_rejected(&client, &mut request, &pinned.services).await);
     if args.dry_run {
-        return diff::show(session, &client, &read, request).await.map(drop);
+        return diff::show(session, &client, &read, request).await.map(|_| None);
     }
     project_files::send(session, &client, &read.stack, archives).await?;
     let applied =
         client.control().apply_stack(request).await.map_err(|status| read.rejection(status))?.into_inner();
+    let applied = release::with_new_specs(applied);
     for line in stack_changes::done(&applied.changes) {
-        session.printer.line(&line)?;
+        if args.format.is_some() {
+            session.printer.note(&line);
+        } else {
+            session.printer.line(&line)?;
+        }
     }
     for notice in notices(&applied, &pinned) {
         session.printer.note(&notice);
     }
+    Ok(Some((client, applied)))
+}
+
+/// Waits for an accepted deployment and its rollback, and keeps the release in `applied` current.
+async fn follow(
+    session: &Session,
+    mut client: Client,
+    args: &DeployArgs,
+    applied: &mut ApplyStackResponse,
+) -> Result<DeployOutcome, CliError> {
     if !args.prune {
-        left_over::tell(session, &client, &applied).await?;
+        left_over::tell(session, &client, applied).await?;
     }
     if args.wait.is_detached() {
-        return route::report(session, client, &applied.services, &args.wait).await;
+        route::report(session, client, &applied.services, &args.wait).await?;
+        return Ok(DeployOutcome::Running);
     }
-    let name = applied.stack.and_then(|stack| stack.spec).unwrap_or_default().name;
-    converge::wait(session, client, &name, &applied.services, &args.wait).await
+    let spec = applied.stack.as_ref().and_then(|stack| stack.spec.clone()).unwrap_or_default();
+    if let Some(release) = applied.release.as_ref().filter(|_| !args.wait.quiet) {
+        session.printer.note(&format!("Release {} of stack {}", release.number, spec.name));
+    }
+    let rollback_on_failure = args.release.rollback_on_failure;
+    let wait =
+        Wait { session, spec: &spec, services: &applied.services, args: &args.wait, rollback_on_failure };
+    let mut result = wait.run(&mut client, &mut applied.release).await;
+    if rollback_on_failure
+        && let Err(CliError::StackNotConverged(error)) = &mut result
+        && let Some(failed) = applied.release.as_ref().filter(|release| release.failure.is_some())
+    {
+        error.notes.push(rollback::after_failure(&wait, &mut client, failed).await);
+    }
+    result
 }
 
 /// Returns the notices about tasks that are not placed or replaced as the user may expect.

@@ -4,11 +4,15 @@ use super::{Session, build::Plan, images, left_over, project, project_files};
 use crate::{
     args::stack::DiffArgs,
     client::Client,
+    commands::cluster_support,
     error::CliError,
-    output::{quote, stack_changes},
+    output::{quote, release_order, stack_changes},
 };
 use docker_core::node::hostname;
-use proto::wire::{ApplyStackRequest, ApplyStackResponse, ListNodesRequest};
+use proto::{
+    model::cluster::RELEASES_LEVEL,
+    wire::{ApplyStackRequest, ApplyStackResponse, ListNodesRequest},
+};
 use std::collections::BTreeMap;
 
 /// Shows what a deployment would change. Scripts can tell a difference from a failure to look for one.
@@ -70,6 +74,13 @@ pub async fn plan(
     let named = |node: &proto::wire::Node| (node.id.clone(), hostname(node).to_owned());
     let hostnames: BTreeMap<String, String> = all.into_inner().nodes.iter().map(named).collect();
     let applied = applied.into_inner();
-    let text = quote::escaped_lines(&stack_changes::planned(&applied.changes, &hostnames)?);
-    Ok((applied, text))
+    let mut text = stack_changes::planned(&applied.changes, &hostnames)?;
+    let spec = applied.stack.as_ref().and_then(|stack| stack.spec.as_ref());
+    let order = spec.map(|spec| release_order::lines(spec, &applied.changes)).unwrap_or_default();
+    if !order.is_empty()
+        && cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level >= RELEASES_LEVEL
+    {
+        text += &format!("order:\n    {}\n", order.join("\n    "));
+    }
+    Ok((applied, quote::escaped_lines(&text)))
 }

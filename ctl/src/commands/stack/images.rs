@@ -3,11 +3,11 @@
 use super::{Session, project::Read};
 use crate::{
     client::Client,
-    commands::image::resolve::{apply, image_of, resolve},
+    commands::image::resolve::{apply, image_of, in_cluster, resolve},
     docker_config,
     error::CliError,
     parse::choice::{self, ResolveImage},
-    stack::scoped,
+    stack::{pre_start, scoped},
 };
 use compose::{At, Report, model::PullPolicy};
 use docker_core::image::familiar;
@@ -76,7 +76,13 @@ pub async fn pin(
         let resolved = resolve(client, image, login).await;
         (image.to_owned(), resolved)
     });
-    let answers: BTreeMap<String, ResolveImageResponse> = join_all(answers).await.into_iter().collect();
+    let mut answers: BTreeMap<String, ResolveImageResponse> = join_all(answers).await.into_iter().collect();
+    for service in spec.services.iter().filter_map(|service| service.spec.as_ref()) {
+        let image = image_of(service);
+        if choice.follows_published(service) && !answers.contains_key(image) {
+            answers.insert(image.to_owned(), in_cluster(client, image).await);
+        }
+    }
     let report = Report::default();
     for service in spec.services.iter().filter_map(|service| service.spec.as_ref()) {
         let image = image_of(service);
@@ -94,8 +100,10 @@ pub async fn pin(
     let mut warnings: Vec<String> = report.warnings().iter().map(ToString::to_string).collect();
     let specs = spec.services.iter().filter_map(|service| service.spec.as_ref());
     warnings.extend(specs.filter_map(|spec| choice.kept_digest_warning(spec, &answers)));
+    warnings.extend(choice.kept_tags_warning(spec, &answers));
     warnings.extend(choice.apply(spec, &answers).into_iter().map(|resolved| resolved.warning));
     let republished = answers.into_iter().filter(|(_, resolved)| resolved.replaces_published);
+    pre_start::share_images(spec, &read.loaded.project);
     Ok(Pinned {
         services: choice.present.into_values().filter_map(|service| service.spec).collect(),
         republished: republished.map(|(image, _)| image).collect(),
@@ -146,6 +154,54 @@ impl Choice {
         }
     }
 
+    /// Whether the service gets a new image under a published tag, even if its pull policy forbids a registry query.
+    fn follows_published(&self, spec: &ServiceSpec) -> bool {
+        matches!(self.when, ResolveImage::Always) && !self.built.contains(&spec.name)
+    }
+
+    /// Whether a service that runs its tag without a digest stays so. A digest replaces its tasks, so it is added only once
+    /// the tag is known to have moved.
+    fn keeps_tag(&self, spec: &ServiceSpec, found: &ResolveImageResponse) -> bool {
+        let image = image_of(spec);
+        let has = |spec: Option<&ServiceSpec>, image: &str| spec.is_some_and(|spec| image_of(spec) == image);
+        let runs_tag = self.present.get(&spec.name).is_some_and(|it| has(it.spec.as_ref(), image));
+        if !runs_tag || image.contains('@') || found.reference == image || found.has_moved == Some(true) {
+            return false;
+        }
+        if found.is_published {
+            // Another stack, or a release that failed halfway, may have published the new image already.
+            let has_moved_on = |it: &Service| {
+                has(it.previous_spec.as_ref(), image) && has(it.spec.as_ref(), &found.reference)
+            };
+            return !self.present.values().any(has_moved_on);
+        }
+        found.has_moved == Some(false)
+            || (self.policy(spec) != Some(PullPolicy::Always) && registry_of(image) != CLUSTER_REGISTRY)
+    }
+
+    /// Returns one warning for all services that keep a tag which may have moved.
+    fn kept_tags_warning(
+        &self,
+        stack: &StackSpec,
+        answers: &BTreeMap<String, ResolveImageResponse>,
+    ) -> Option<String> {
+        let specs = stack.services.iter().filter_map(|service| service.spec.as_ref());
+        let names: Vec<&str> = specs
+            .filter(|spec| {
+                self.found(spec, answers)
+                    .is_some_and(|it| it.has_moved.is_none() && self.keeps_tag(spec, &it))
+            })
+            .map(|spec| spec.name.as_str())
+            .collect();
+        (!names.is_empty()).then(|| {
+            format!(
+                "these services were deployed without a digest, so their tasks may run an older image: {}; to pin one and \
+                 replace its tasks, run `shoal service update --image IMAGE SERVICE`",
+                names.join(", ")
+            )
+        })
+    }
+
     /// Returns the resolved image that the service may use.
     fn found(
         &self,
@@ -153,7 +209,10 @@ impl Choice {
         answers: &BTreeMap<String, ResolveImageResponse>,
     ) -> Option<ResolveImageResponse> {
         let image = image_of(spec);
-        let mut found = answers.get(image).filter(|_| self.asks(spec))?.clone();
+        let mut found = answers
+            .get(image)
+            .filter(|found| self.asks(spec) || (found.is_published && self.follows_published(spec)))?
+            .clone();
         match self.policy(spec) {
             Some(PullPolicy::Never) if !is_in_cluster(&found) => return None,
             Some(PullPolicy::Always) if found.is_published => {
@@ -240,6 +299,9 @@ impl Choice {
             let image = image_of(spec).to_owned();
             let found = self.found(spec, answers);
             let found = found.as_ref();
+            if found.is_some_and(|found| self.keeps_tag(spec, found)) {
+                continue;
+            }
             let kept = self.newer(spec).or_else(|| found.and_then(|found| self.kept(spec, found)));
             let pinned = kept
                 .or_else(|| found.filter(|found| found.reference != image || found.is_published).cloned());
@@ -322,6 +384,44 @@ mod tests {
             .apply(&mut stack, &[("app:1".to_owned(), answer)].into());
         let images = stack.services.iter().filter_map(|service| service.spec.as_ref());
         (images.map(|spec| image_of(spec).to_owned()).collect(), warnings.len())
+    }
+
+    #[test]
+    fn a_running_tag_is_pinned_only_once_it_has_moved() {
+        let pinned = "app:1@sha256:b";
+        for (is_published, has_moved, other_had, expected, warns) in [
+            (true, Some(false), "other:1", "app:1", false),
+            (true, Some(false), "app:1", pinned, false),
+            (true, Some(true), "other:1", pinned, false),
+            (false, Some(false), "other:1", "app:1", false),
+            (false, Some(true), "other:1", pinned, false),
+            (false, None, "other:1", "app:1", true),
+        ] {
+            let web = Service { spec: Some(service("web", "app:1")), ..Default::default() };
+            let other = Service {
+                spec: Some(service("other", pinned)),
+                previous_spec: Some(service("other", other_had)),
+                ..Default::default()
+            };
+            let choice = Choice {
+                present: [("web".to_owned(), web), ("other".to_owned(), other)].into(),
+                when: ResolveImage::Always,
+                built: BTreeSet::new(),
+                policies: BTreeMap::new(),
+            };
+            let answer = ResolveImageResponse {
+                reference: pinned.into(),
+                is_published,
+                has_moved,
+                ..Default::default()
+            };
+            let answers = BTreeMap::from([("app:1".to_owned(), answer)]);
+            let services = vec![StackService { spec: Some(service("web", "app:1")), ..Default::default() }];
+            let mut stack = StackSpec { services, ..Default::default() };
+            assert_eq!(choice.kept_tags_warning(&stack, &answers).is_some(), warns, "{answers:?}");
+            choice.apply(&mut stack, &answers);
+            assert_eq!(image_of(stack.services[0].spec.as_ref().unwrap()), expected, "{answers:?}");
+        }
     }
 
     #[test]

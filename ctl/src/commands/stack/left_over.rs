@@ -2,7 +2,10 @@
 
 use super::Session;
 use crate::{client::Client, error::CliError};
-use proto::wire::{ApplyStackResponse, ListServicesRequest, Service};
+use proto::{
+    model::{job::ONE_OFF_LABEL, stack::PRE_START_LABEL},
+    wire::{ApplyStackResponse, ListServicesRequest, Service},
+};
 
 /// Prints the [`warning`].
 pub async fn tell(session: &Session, client: &Client, applied: &ApplyStackResponse) -> Result<(), CliError> {
@@ -25,6 +28,9 @@ pub async fn warning(client: &Client, applied: &ApplyStackResponse) -> Result<Op
         |service: &&Service| !service.removing && own.contains(&service.id) && !is_deployed(&service.id);
     let services = all.into_inner().services;
     let left = services.iter().filter(is_left).filter_map(|service| service.spec.as_ref());
+    // The release removes former `pre_start` steps by itself.
+    let left = left.filter(|spec| !spec.labels.contains_key(PRE_START_LABEL));
+    let left = left.filter(|spec| !spec.labels.contains_key(ONE_OFF_LABEL));
     let names: Vec<&str> = left.map(|spec| spec.name.as_str()).collect();
     Ok((!names.is_empty()).then(|| {
         format!(

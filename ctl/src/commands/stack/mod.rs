@@ -6,15 +6,20 @@ mod converge;
 mod deploy;
 mod diff;
 mod files;
+mod git;
+mod history;
 mod images;
 mod left_over;
+mod logs;
 mod ls;
 mod pasted;
 mod project;
 mod project_files;
 mod ps;
+mod release;
 mod rm;
 mod rm_volumes;
+mod rollback;
 mod services;
 
 pub use pasted::PastedStacks;
@@ -31,6 +36,9 @@ pub async fn run(session: &Session, command: StackCommand) -> Result<(), CliErro
         StackCommand::Ls(args) => ls::run(session, args).await,
         StackCommand::Ps(args) => ps::run(session, args).await,
         StackCommand::Services(args) => services::run(session, args).await,
+        StackCommand::Logs(args) => logs::run(session, args).await,
+        StackCommand::History(args) => history::run(session, args).await,
+        StackCommand::Rollback(args) => rollback::run(session, args).await,
         StackCommand::Rm(args) => rm::run(session, args).await,
     }
 }

@@ -212,6 +212,7 @@ impl Read {
             prune,
             dry_run,
             contents,
+            release: Some(Default::default()),
             implicit_volumes,
             external_volumes: stack::external_volumes(project, &self.stack),
             ..Default::default()

@@ -6,18 +6,19 @@ use super::{Session, several::Refusals};
 use crate::{
     args::{
         context::LsArgs,
-        user::{RmArgs, UserCommand},
+        user::{RmArgs, TokenArgs, UserCommand},
     },
     error::CliError,
     output::{listing, times, users},
 };
-use proto::wire::{ListUsersRequest, RemoveUserRequest};
+use proto::wire::{ListUsersRequest, RemoveUserRequest, RotateUserTokenRequest};
 
 /// Carries a command out.
 pub async fn run(session: &Session, command: UserCommand) -> Result<(), CliError> {
     match command {
         UserCommand::Create(args) => create::run(session, args).await,
         UserCommand::Ls(args) => ls(session, &args).await,
+        UserCommand::Token(args) => rotate(session, args).await,
         UserCommand::Rm(args) => rm(session, args).await,
     }
 }
@@ -28,6 +29,17 @@ async fn ls(session: &Session, args: &LsArgs) -> Result<(), CliError> {
     let format = listing::Format::choose(&users::LISTING, args.format.as_deref(), args.quiet);
     let rows = users::rows(&all, times::now_ms());
     Ok(session.printer.data(listing::render(&users::LISTING, &format, rows)?)?)
+}
+
+async fn rotate(session: &Session, args: TokenArgs) -> Result<(), CliError> {
+    let mut access = session.client().await?.access();
+    let request = RotateUserTokenRequest { user: args.name, lifetime_ms: args.expires };
+    let rotated = access.rotate_user_token(request).await.map_err(CliError::cluster)?.into_inner();
+    let expires = users::expiry(&rotated.user.unwrap_or_default(), times::now_ms());
+    session
+        .printer
+        .note(&format!("The old token and its contexts are revoked. New token (expires: {expires}):"));
+    Ok(session.printer.line(&rotated.token)?)
 }
 
 async fn rm(session: &Session, args: RmArgs) -> Result<(), CliError> {

@@ -1,5 +1,6 @@
 //! The progress of builds as text. Everything that comes from a builder has its control characters escaped.
 
+mod brief;
 pub mod diagnostics;
 mod frame;
 mod lines;
@@ -32,6 +33,12 @@ pub struct Progress {
 struct Step {
     number: usize,
     title: String,
+    /// Whether it is an instruction of the Dockerfile.
+    is_instruction: bool,
+    /// The time of its last brief line while it ran.
+    reminded: Duration,
+    /// Whether the brief lines have covered its end.
+    is_reported: bool,
     started: Duration,
     ended: Option<(Duration, BuildStepEnd)>,
     /// The incomplete lines of stdout and stderr.
@@ -58,6 +65,7 @@ impl Progress {
         let step = self.indexes.get(&(build, event.step)).map(|index| &mut self.steps[*index]);
         match (event.kind, step.filter(|step| step.ended.is_none())) {
             (Some(Kind::Started(title)), None) => {
+                let is_instruction = title.starts_with('[') || title.starts_with("FROM ");
                 let title = quote::escaped(&match title.strip_prefix('[') {
                     _ if name.is_empty() => title.clone(),
                     Some(rest) => format!("[{name} {rest}"),
@@ -66,7 +74,7 @@ impl Progress {
                 let number = self.steps.len() + 1;
                 let line = format!("{}#{number} {title}\n", if number > 1 { "\n" } else { "" });
                 self.indexes.insert((build, event.step), self.steps.len());
-                self.steps.push(Step { number, title, started: now, ..Default::default() });
+                self.steps.push(Step { number, title, is_instruction, started: now, ..Default::default() });
                 line
             }
             (Some(Kind::Warning(warning)), _) => {
@@ -150,15 +158,7 @@ impl Step {
     fn end(&mut self, end: BuildStepEnd, now: Duration) -> String {
         let incomplete = self.splitters.iter_mut().filter_map(LineSplitter::finish).collect();
         let mut text = self.record(incomplete, now);
-        let outcome = if !end.error.is_empty() {
-            format!("ERROR: {}", quote::escaped(&end.error))
-        } else if end.canceled {
-            "CANCELED".to_owned()
-        } else if end.cached {
-            "CACHED".to_owned()
-        } else {
-            format!("DONE {:.1}s", self.seconds(now))
-        };
+        let outcome = describe_end(&end, self.seconds(now));
         let suffix = if end.error.is_empty() && !end.canceled { " done" } else { "" };
         for (transfer, _) in &self.transfers {
             text += &format!("#{} {}{suffix}\n", self.number, describe_transfer(transfer));
@@ -171,8 +171,21 @@ impl Step {
     }
 }
 
+fn describe_end(end: &BuildStepEnd, seconds: f64) -> String {
+    if !end.error.is_empty() {
+        format!("ERROR: {}", quote::escaped(&end.error))
+    } else if end.canceled {
+        "CANCELED".to_owned()
+    } else if end.cached {
+        "CACHED".to_owned()
+    } else {
+        format!("DONE {seconds:.1}s")
+    }
+}
+
 fn describe_transfer(transfer: &BuildTransfer) -> String {
-    let (name, current) = (quote::escaped(&transfer.name), sizes::decimal(transfer.current_bytes));
+    let (name, current) =
+        (quote::short_digests(&quote::escaped(&transfer.name)), sizes::decimal(transfer.current_bytes));
     if transfer.total_bytes > transfer.current_bytes {
         format!("{name}: {current} / {}", sizes::decimal(transfer.total_bytes))
     } else {

@@ -58,6 +58,33 @@ fn plain_lines_number_the_steps_of_all_builds() {
 }
 
 #[test]
+fn brief_progress_has_one_line_for_each_instruction() {
+    let mut progress = Progress::new(vec!["web".into()]);
+    let done = || Kind::Ended(BuildStepEnd::default());
+    let mut text = String::new();
+    for (step, kind, seconds) in [
+        (1, Kind::Started(format!("FROM base@sha256:{}", "ab".repeat(32))), 0),
+        (1, transfer(3000), 0),
+        (1, done(), 0),
+        (2, Kind::Started("[2/2] RUN make".into()), 0),
+        (2, Kind::Stdout(b"one\n".to_vec()), 60),
+        (2, Kind::Stdout(b"two\n".to_vec()), 61),
+        (2, done(), 62),
+        (3, Kind::Started("exporting to image".into()), 62),
+        (3, done(), 62),
+    ] {
+        apply(&mut progress, 0, step, kind, seconds);
+        text += &progress.brief_lines(Duration::from_secs(seconds));
+    }
+    let expected = [
+        "[web] FROM base@sha256:abababababab  DONE 0.0s",
+        "[web 2/2] RUN make  RUNNING 60s",
+        "[web 2/2] RUN make  DONE 62.0s",
+    ];
+    assert_eq!(text.lines().collect::<Vec<_>>(), expected);
+}
+
+#[test]
 fn a_small_terminal_keeps_the_running_steps() {
     let mut progress = Progress::new(vec![String::new()]);
     apply(&mut progress, 0, 1, Kind::Started("RUN a command that is too long for the terminal".into()), 0);

@@ -156,6 +156,11 @@ impl Progress {
         self.look(now_ms)
     }
 
+    /// Sets the final step of a service that has no further views.
+    pub fn end(&mut self, step: Step) {
+        self.last = Some(step);
+    }
+
     /// Looks at the clock. `None` before the first view.
     pub fn look(&mut self, now_ms: i64) -> Option<Step> {
         let stable_at_ms = self.stable_at_ms;

@@ -358,7 +358,12 @@ fn a_transfer_between_nodes_is_shown_for_services_and_stacks_and_fits_a_terminal
     let step = spec_progress(&service).view(&view(&service, &[pulling]), NOW_MS).unwrap();
     let part = stack_progress::Part { name: "shop_web".into(), step: Some(step.clone()) };
     for (step, name) in [(step, "1/1"), (stack_progress::together([&part].into_iter()), "shop_web 0/1")] {
-        assert!(screen::changes(None, &step)[0].ends_with(&message));
+        let line = &screen::changes(None, &step)[0];
+        assert!(
+            line.contains("pulling image shoal.internal/app:1@sha256:aaaaaaaaaaaa")
+                && line.ends_with(PROGRESS),
+            "{line}"
+        );
         assert_eq!(screen::picture(&step, [80, 24])[1], format!("{name}: pulling image: {PROGRESS}"));
     }
 }

@@ -1,6 +1,6 @@
 //! Prints a spec with one line per field. Fields with their default value are omitted, so a new field changes no line.
 
-use proto::wire::StackSpec;
+use proto::wire::{StackService, StackSpec, rollout_config::Order};
 use std::{fmt::Debug, str::Lines};
 
 /// The protobuf defaults as `Debug` prints them.
@@ -23,7 +23,7 @@ pub fn stack(stack: &StackSpec) -> Vec<String> {
     for service in &stack.services {
         let spec = service.spec.as_ref().unwrap();
         let name = &spec.name;
-        Node::of(service).expand(name, &mut lines);
+        Node::of(&with_orders(service.clone())).expand(name, &mut lines);
         // `Debug` hides parts of these two messages.
         if let Some(query) = spec.autoscale.as_ref().and_then(|autoscale| autoscale.query.as_ref()) {
             lines.push(format!("{name} query: {:?}", (&query.url, &query.query, query.target, &query.login)));
@@ -35,6 +35,17 @@ pub fn stack(stack: &StackSpec) -> Vec<String> {
     lines.extend(stack.networks.iter().map(|spec| format!("network: {}", Node::of(spec).inline())));
     lines.extend(stack.payloads.iter().map(|spec| format!("payload: {}", Node::of(spec).inline())));
     lines
+}
+
+/// Replaces an unspecified order with stop-first, which released versions sent instead, and which their services keep.
+fn with_orders(mut service: StackService) -> StackService {
+    let spec = service.spec.as_mut().unwrap();
+    for config in spec.update.iter_mut().chain(&mut spec.rollback) {
+        if config.order() == Order::Unspecified {
+            config.set_order(Order::StopFirst);
+        }
+    }
+    service
 }
 
 impl Node {

@@ -5,7 +5,7 @@ use crate::stack::stack_spec;
 use compose::{Files, Report, Source};
 use proto::{
     model::project_files::volume_name,
-    wire::{InspectProjectResponse, ProjectNode, ProjectQueryResult, ProjectVolume},
+    wire::{InspectProjectResponse, NodeFailure, ProjectNode, ProjectQueryResult, ProjectVolume},
 };
 use std::os::unix::fs::{PermissionsExt, symlink};
 use tempfile::TempDir;
@@ -169,6 +169,45 @@ fn a_change_to_a_path_that_holds_data_only_warns() {
     fs::write(fixture.path("site/page"), "two").unwrap();
     let (after, plan) = fixture.deploy(WRITABLE);
     assert!(after == before && warns(&plan, "./site is not updated on node a"));
+}
+
+#[test]
+fn a_writable_path_is_not_updated_until_the_node_with_its_volume_responds() {
+    let mut fixture = Fixture::new();
+    fixture.cluster.failures.push(NodeFailure { hostname: "b".into(), ..Default::default() });
+    let (before, first) = fixture.deploy(WRITABLE);
+    assert!(warns(&first, "./site becomes a volume, but node b could not be checked"));
+    assert!(fixture.deploy(WRITABLE).1.report.warnings().is_empty());
+    fs::write(fixture.path("site/page"), "two").unwrap();
+    let (after, plan) = fixture.deploy(WRITABLE);
+    assert_eq!((&after, plan.archives.len()), (&before, 0));
+    assert!(warns(&plan, "./site is not updated, because node b may have its volume"));
+    let copy = ProjectVolume { digest: first.archives[0].1.digest.to_string(), has_data: false };
+    fixture.node().volumes.insert(before[0].source.clone(), copy);
+    assert_ne!(fixture.deploy(WRITABLE).0, before);
+}
+
+#[test]
+fn only_a_read_only_file_below_the_project_root_is_sent_apart_from_its_writable_parent() {
+    for (parent, inner, is_sent) in
+        [(".", "./site/page", true), (".", "./site", false), ("./site", "./site/page", false)]
+    {
+        let (mounts, _) = Fixture::new().deploy(&format!("volumes: ['{parent}:/app', '{inner}:/inner:ro']"));
+        let expected = if is_sent { String::new() } else { volume_name("shop", parent) };
+        assert_eq!(mounts[1].source, expected, "{inner} below {parent}");
+    }
+}
+
+#[test]
+fn a_new_mount_below_a_volume_with_data_warns_once() {
+    let (nested, warning) = ("volumes: ['./site:/site', './site/up:/up']", "./site/up must exist in volume");
+    for has_data in [true, false] {
+        let mut fixture = Fixture::new();
+        let volume = fixture.source(WRITABLE);
+        fixture.node().volumes.insert(volume, ProjectVolume { has_data, ..Default::default() });
+        assert_eq!(warns(&fixture.deploy(nested).1, warning), has_data);
+        assert!(!warns(&fixture.deploy(nested).1, warning));
+    }
 }
 
 #[test]

@@ -3,10 +3,10 @@
 use super::{Action, Kind};
 use crate::api::Api;
 use proto::wire::{
-    Availability, ControlRolloutRequest, GetNodeRequest, GetServiceRequest, PayloadKind,
+    Availability, ControlRolloutRequest, GetNodeRequest, GetServiceRequest, ListReleasesRequest, PayloadKind,
     RemoveClusterImageRequest, RemoveNetworkRequest, RemoveNodeRequest, RemovePayloadRequest,
-    RemoveServiceRequest, RemoveStackRequest, RemoveUserRequest, RollbackServiceRequest, Service,
-    ServiceSpec, StartJobRequest, UpdateNodeRequest, UpdateServiceRequest,
+    RemoveServiceRequest, RemoveStackRequest, RemoveUserRequest, RollbackServiceRequest,
+    RollbackStackRequest, Service, ServiceSpec, StartJobRequest, UpdateNodeRequest, UpdateServiceRequest,
     control_rollout_request::Action as Rollout, service_spec::Mode,
 };
 use tonic::{Code, Status};
@@ -35,6 +35,7 @@ async fn attempt(api: &Api, action: &Action) -> Result<(), Status> {
             let request = RollbackServiceRequest { service: id, version, revision, with_replicas: false };
             api.rollback_service(request).await.map(drop)
         }
+        Kind::RollBackStack => roll_back_stack(api, action).await,
         Kind::Promote => control_rollout(api, action, Rollout::Promote).await,
         Kind::Resume => control_rollout(api, action, Rollout::Resume).await,
         Kind::StartJob => api.start_job(StartJobRequest { service: target }).await.map(drop),
@@ -51,6 +52,19 @@ async fn attempt(api: &Api, action: &Action) -> Result<(), Status> {
         }
         Kind::RemoveUser => api.remove_user(RemoveUserRequest { user: target }).await.map(drop),
     }
+}
+
+async fn roll_back_stack(api: &Api, action: &Action) -> Result<(), Status> {
+    let stack = action.target.clone();
+    let listed = api.list_releases(ListReleasesRequest { stack: stack.clone() }).await?;
+    let newest = listed.releases.last().map_or(0, |release| release.number);
+    if action.seen.is_some_and(|seen| seen != newest) {
+        return Err(Status::failed_precondition(format!(
+            "stack {stack} has changed to release {newest} meanwhile: close this dialog and review it"
+        )));
+    }
+    let request = RollbackStackRequest { stack, to: action.to.unwrap_or(0), message: String::new() };
+    api.rollback_stack(request).await.map(drop)
 }
 
 async fn read_service(api: &Api, action: &Action) -> Result<Service, Status> {

@@ -5,6 +5,7 @@ pub enum Kind {
     Scale,
     Restart,
     RollBack,
+    RollBackStack,
     Promote,
     Resume,
     StartJob,
@@ -64,6 +65,15 @@ pub const ENTRIES: &[Entry] = &[
         label: "Roll back",
         command: "service rollback",
         effect: "Restores the earlier spec in a rolling update.",
+        is_destructive: false,
+    },
+    Entry {
+        kind: Kind::RollBackStack,
+        slug: "rollback-stack",
+        label: "Roll back",
+        command: "stack rollback",
+        effect: "Restores the services of that release, and removes those that were added since. No step runs again, \
+                 and no data in volumes changes: migrations are not undone.",
         is_destructive: false,
     },
     Entry {

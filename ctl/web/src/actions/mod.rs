@@ -18,9 +18,9 @@ pub struct Action {
     pub name: String,
     /// The replica count to scale to.
     pub replicas: Option<u32>,
-    /// The revision to roll back to; by default the previous one.
+    /// The revision or release to roll back to; by default the previous one.
     pub to: Option<u64>,
-    /// The revision that the user saw. A rollback or promotion fails if the service has another one by then.
+    /// The newest revision or release that the user saw. A rollback or promotion fails if there is a newer one.
     pub seen: Option<u64>,
 }
 
@@ -84,7 +84,10 @@ impl Action {
             form hx-post=(self.url()) hx-target="#dialog-error" hx-disable="#dialog-submit" {
                 h2 #dialog-title {
                     (entry.label) ": " (self.name)
-                    @if let Some(revision) = self.to { " to revision " (revision) }
+                    @if let Some(number) = self.to {
+                        @if self.kind == Kind::RollBackStack { " to release " } @else { " to revision " }
+                        (number)
+                    }
                 }
                 p.muted { (entry.effect) }
                 @if self.kind == Kind::Scale {

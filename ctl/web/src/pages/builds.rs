@@ -10,7 +10,7 @@ use crate::{
 };
 use futures::future::join_all;
 use maud::{Markup, html};
-use proto::wire::{BuildCacheRecord, ListBuildCacheRequest};
+use proto::wire::{BuildCacheRecord, ListBuildCacheRequest, ListStacksRequest};
 use std::{cmp::Reverse, time::Duration};
 use tonic::Status;
 
@@ -27,7 +27,7 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
     let days = audit::window_days(cx)?;
     let mut builds = if cx.caller.is_admin() { audit::fetch(api, cx).await? } else { Vec::new() };
     builds.retain(|record| record.call == "Build");
-    let stacks = if cx.caller.stacks.is_empty() { vec![String::new()] } else { cx.caller.stacks.clone() };
+    let stacks = cache_scopes(api, &cx.caller.stacks).await?;
     let caches = join_all(stacks.into_iter().map(|stack| fetch_cache(api, stack))).await;
     let mut records: Vec<_> = caches.iter().flatten().flatten().collect();
     records.sort_by_key(|&record| (Reverse(record.last_used_at), &record.id));
@@ -46,6 +46,15 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
         }
         (ui::section(&format!("Build cache of {scope}"), cache))
     })
+}
+
+/// Returns the stacks whose caches are listed. The empty name selects this manager's whole cache.
+async fn cache_scopes(api: &Api, own: &[String]) -> Result<Vec<String>, Status> {
+    if own.iter().any(|stack| stack.ends_with('*')) {
+        let deployed = api.list_stacks(ListStacksRequest {}).await?.stacks;
+        return Ok(deployed.into_iter().filter_map(|stack| stack.spec).map(|spec| spec.name).collect());
+    }
+    Ok(if own.is_empty() { vec![String::new()] } else { own.to_vec() })
 }
 
 async fn fetch_cache(api: &Api, stack: String) -> Result<Vec<BuildCacheRecord>, Status> {

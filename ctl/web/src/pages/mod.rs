@@ -13,6 +13,7 @@ mod networks;
 mod node;
 mod nodes;
 mod overview;
+mod releases;
 mod routes;
 mod secrets;
 mod service;

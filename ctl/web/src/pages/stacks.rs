@@ -1,6 +1,6 @@
 //! The list of stacks, and the page of one.
 
-use super::{deploy, routes, services};
+use super::{deploy, releases, routes, services};
 use crate::{
     actions::{Action, Kind},
     api::Api,
@@ -42,10 +42,11 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
 }
 
 pub async fn load_one(api: &Api, cx: &Context, stack: &str) -> Result<Markup, Status> {
-    let (stack, all, mut listed) = tokio::try_join!(
+    let (stack, all, mut listed, history) = tokio::try_join!(
         api.get_stack(GetStackRequest { stack: stack.to_owned() }),
         api.list_services(ListServicesRequest {}),
         api.list_routes(ListRoutesRequest {}),
+        releases::list(api, stack),
     )?;
     let name = name(&stack);
     let members: Vec<_> = all.services.iter().filter(|service| service_stack(service) == name).collect();
@@ -57,6 +58,7 @@ pub async fn load_one(api: &Api, cx: &Context, stack: &str) -> Result<Markup, St
         (ui::object_heading(&Page::Stacks, name, health(&stack, &members).badge(), buttons))
         (ui::section("Services", services::list(cx, members)))
         (routes::section(&listed.routes))
+        (releases::section(cx, name, &history))
     })
 }
 

@@ -6,6 +6,7 @@
 //! A service can be given more than whoever asks for it has: files of a node, a secret of another stack. So what it comes to
 //! have by a change is looked at as well; what an admin has given it before it keeps.
 
+mod granted;
 mod images;
 mod names;
 mod uses;
@@ -37,8 +38,17 @@ pub enum Proof {
     Token(TokenDigest),
 }
 
-/// The person whom a proof is of; `None` if they were removed.
+/// Returns the user that a proof authenticates; `None` if it was revoked or has expired.
 pub fn find(state: &State, proof: Proof) -> Option<&User> {
+    holder(state, proof).filter(|user| !user.is_expired())
+}
+
+/// Returns whether a proof is rejected only because its user's token has expired.
+pub fn is_expired(state: &State, proof: Proof) -> bool {
+    holder(state, proof).is_some_and(User::is_expired)
+}
+
+fn holder(state: &State, proof: Proof) -> Option<&User> {
     let people = &state.cluster()?.people;
     match proof {
         Proof::Certificate(id) => people.get(&id),
@@ -121,6 +131,11 @@ pub fn check<'a>(
     changes: impl IntoIterator<Item = &'a Change>,
 ) -> Result<(), Denied> {
     for change in changes {
+        // Without sites, the leader would remove the edge service anyway.
+        if matches!(change, Change::PutService(it) if it.spec.task.edge && it.removing) && !after.has_sites()
+        {
+            continue;
+        }
         for object in change.concerns().into_iter().flatten() {
             let needed = level_for(object, before, after);
             if person.level < needed {
@@ -183,7 +198,7 @@ fn level_for(object: ObjectId, before: &State, after: &State) -> UserRole {
 
 /// Whether an object belongs to a stack of the person's, who may have the whole cluster; also if it is not there.
 pub fn is_own(person: &User, state: &State, object: ObjectId) -> bool {
-    let is_own_name = |name: &str| has_stack(person, name);
+    let is_own_name = |name: &str| person.has_stack(name);
     let is_labelled = |labels: &BTreeMap<String, String>| stack_of(labels).is_some_and(is_own_name);
     person.stacks.is_empty()
         || match object {
@@ -208,11 +223,6 @@ pub fn is_own(person: &User, state: &State, object: ObjectId) -> bool {
         }
 }
 
-/// Whether a stack is one of those that a user is limited to.
-fn has_stack(user: &User, stack: &str) -> bool {
-    user.stacks.iter().any(|own| own.as_str() == stack)
-}
-
 /// Returns whether a user has the whole cluster, or a stack with a route on a host.
 pub fn is_own_host(person: &User, state: &State, host: &HostPattern) -> bool {
     person.stacks.is_empty()
@@ -223,8 +233,8 @@ pub fn is_own_host(person: &User, state: &State, host: &HostPattern) -> bool {
 fn check_uses(person: &User, before: &State, after: &State, object: ObjectId) -> Result<(), Denied> {
     let (had, has) = match object {
         ObjectId::Service(id) => {
-            let uses = |state: &State| state.service(id).map(|it| Uses::of(person, after, &it.spec));
-            (uses(before), uses(after))
+            let had = granted::spec(person, before, after, id).map(|spec| Uses::of(person, after, spec));
+            (had, after.service(id).map(|it| Uses::of(person, after, &it.spec)))
         }
         ObjectId::Network(id) => {
             let uses = |state: &State| state.network(id).map(|it| of_network(person, &it.spec));
@@ -253,7 +263,8 @@ fn check_uses(person: &User, before: &State, after: &State, object: ObjectId) ->
 }
 
 fn out_of_reach(person: &User, object: String) -> Denied {
-    let stacks = person.stacks.iter().map(|stack| format!("stack {stack}")).collect::<Vec<_>>().join(", ");
+    let stacks =
+        person.stack_patterns().iter().map(|stack| format!("stack {stack}")).collect::<Vec<_>>().join(", ");
     Denied::OutOfReach { name: person.name.clone(), object, stacks }
 }
 

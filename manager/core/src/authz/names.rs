@@ -2,7 +2,7 @@
 //!
 //! A name decides only who may create an object. An existing object is authorized by its recorded owner.
 
-use super::{Denied, has_stack};
+use super::Denied;
 use crate::{
     state::{ObjectId, State},
     volumes::Owner,
@@ -31,8 +31,8 @@ fn name_of(state: &State, object: ObjectId) -> Option<&str> {
 pub(super) fn is_in_namespace(user: &User, state: &State, name: &str) -> bool {
     let mut prefixes = name.rmatch_indices('_').map(|(end, _)| &name[..end]);
     prefixes
-        .find(|&prefix| has_stack(user, prefix) || known_stacks(state).any(|stack| stack == prefix))
-        .is_some_and(|stack| has_stack(user, stack))
+        .find(|&prefix| user.has_stack(prefix) || known_stacks(state).any(|stack| stack == prefix))
+        .is_some_and(|stack| user.has_stack(stack))
 }
 
 /// Returns the stacks that have an object, a volume or a user, with duplicates. Docker's client creates no stack object.

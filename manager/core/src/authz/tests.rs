@@ -19,7 +19,9 @@ pub(super) fn person(level: UserRole, stacks: &[&str]) -> User {
         name: "eve".parse().unwrap(),
         level,
         stacks: stacks.iter().map(|stack| stack.parse().unwrap()).collect(),
+        stack_prefixes: Default::default(),
         token: TokenDigest([7; 32]),
+        expiry: None,
         created_at: Timestamp(0),
     }
 }
@@ -324,4 +326,19 @@ fn a_deed_says_which_fields_are_others_and_not_what_is_in_them() {
     let mut after = harness.state.clone();
     after.apply(&new).unwrap();
     assert_eq!(deeds(&harness.state, &after, &new.changes), ["service db"]);
+}
+
+#[test]
+fn a_pattern_covers_the_volumes_images_and_builds_of_matching_stacks_only() {
+    let state = TestHarness::new().state;
+    let mut ci = person(UserRole::Operator, &["shop-pr-", "blog"]);
+    ci.stack_prefixes.insert("shop-pr-".parse().unwrap());
+    for (stack, expected) in [("shop-pr-12", true), ("blog", true), ("shop", false), ("blog2", false)] {
+        let allowed = [
+            is_own_volume(&ci, &state, &format!("{stack}_db")),
+            crate::images::access::check_write(&ci, &format!("shoal.internal/{stack}/web")).is_ok(),
+            crate::builds::access::stack_for(Some(&ci), stack.parse().ok()).is_ok(),
+        ];
+        assert_eq!(allowed, [expected; 3], "{stack}");
+    }
 }

@@ -1,6 +1,6 @@
 //! What a service or network has that whoever asks for it may not have themselves.
 
-use super::{has_stack, images, is_own, volumes};
+use super::{images, is_own, volumes};
 use crate::{
     routes::{self, Owner},
     state::{ObjectId, State},
@@ -63,7 +63,7 @@ impl Uses {
             networks.chain(payloads).chain(of_routes).filter(|&object| !is_own(person, state, object));
         // The label would make another stack the owner of a new volume.
         let volumes = container.mounts.iter().filter_map(volumes::named).filter_map(|(name, options)| {
-            let stack = stack_of(&options.labels).filter(|stack| !has_stack(person, stack))?;
+            let stack = stack_of(&options.labels).filter(|stack| !person.has_stack(stack))?;
             Some(format!("volume {name} (it has the label of stack {stack})"))
         });
         let image = images::foreign(person, &container.image);
@@ -80,7 +80,7 @@ fn hosts_under_other_wildcards(person: &User, state: &State, spec: &ServiceSpec)
         return Vec::new();
     }
     let mut others = routes::wildcard_holders(state);
-    others.retain(|(_, owner)| !person.stacks.iter().any(|stack| *owner == Owner::Stack(stack.as_str())));
+    others.retain(|(_, owner)| !matches!(owner, Owner::Stack(stack) if person.has_stack(stack)));
     let hosts = spec.routes.iter().map(|route| &route.host).filter(|host| !routes::is_shared(state, host));
     let described = hosts.filter_map(|host| {
         let wildcard = host.wildcard().filter(|wildcard| others.iter().any(|(held, _)| *held == wildcard))?;

@@ -2,7 +2,7 @@
 //!
 //! A mount names a volume but no node, so every copy counts. That includes a lost one, whose name is reserved for the restore.
 
-use super::{Denied, has_stack, names, uses::filled, volumes::named};
+use super::{Denied, granted, names, uses::filled, volumes::named};
 use crate::{
     state::{ObjectId, State},
     volumes::Owner,
@@ -30,7 +30,7 @@ pub fn is_own_volume(user: &User, state: &State, volume: &str) -> bool {
     if owners.is_empty() {
         return names::is_in_namespace(user, state, volume);
     }
-    owners.into_iter().all(|owner| owner.is_some_and(|stack| has_stack(user, stack)))
+    owners.into_iter().all(|owner| owner.is_some_and(|stack| user.has_stack(stack)))
 }
 
 /// Rejects a stack that would start to share another stack's volume by accident, such as `prod_data` of `shop` and `data` of
@@ -56,8 +56,9 @@ pub fn check_implicit_volumes(
 /// Rejects a new mount of a volume that the user may not use. A service keeps the volumes that it has.
 pub(super) fn check(user: &User, before: &State, after: &State, object: ObjectId) -> Result<(), Denied> {
     let ObjectId::Service(id) = object else { return Ok(()) };
-    let [old, new]: [BTreeSet<String>; 2] = [before, after]
-        .map(|state| state.service(id).into_iter().flat_map(|it| patterns(&it.spec)).collect());
+    let [old, new]: [BTreeSet<String>; 2] =
+        [granted::spec(user, before, after, id), after.service(id).map(|it| &*it.spec)]
+            .map(|spec| spec.into_iter().flat_map(patterns).collect());
     // In `after`, the new mount itself would make its stack an owner.
     let mut added = new.difference(&old).flat_map(|pattern| candidates(before, pattern));
     let foreign = added.find(|volume| !is_own_volume(user, before, volume));

@@ -29,11 +29,11 @@ pub enum BuildDenied {
 /// Returns the stack whose cache a request uses. A user who is limited to one stack gets it by default.
 pub fn stack_for(user: Option<&User>, requested: Option<Name>) -> Result<Option<Name>, BuildDenied> {
     let Some(user) = user.filter(|user| !user.stacks.is_empty()) else { return Ok(requested) };
-    let stacks = || user.stacks.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let stacks = || user.stack_patterns().join(", ");
     match requested {
-        Some(stack) if user.stacks.contains(&stack) => Ok(Some(stack)),
+        Some(stack) if user.has_stack(stack.as_str()) => Ok(Some(stack)),
         Some(stack) => Err(BuildDenied::OtherStack { user: user.name.clone(), stack, stacks: stacks() }),
-        None if user.stacks.len() == 1 => Ok(user.stacks.first().cloned()),
+        None if user.stacks.len() == 1 && user.stack_prefixes.is_empty() => Ok(user.stacks.first().cloned()),
         None => Err(BuildDenied::NoStack { user: user.name.clone(), stacks: stacks() }),
     }
 }
@@ -75,7 +75,9 @@ mod tests {
             name: "eve".parse().unwrap(),
             level,
             stacks: stacks.iter().map(|stack| stack.parse().unwrap()).collect(),
+            stack_prefixes: Default::default(),
             token: TokenDigest([0; 32]),
+            expiry: None,
             created_at: Timestamp(0),
         }
     }

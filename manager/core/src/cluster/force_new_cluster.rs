@@ -181,7 +181,9 @@ mod tests {
             name: "eve".parse().unwrap(),
             level: UserRole::Viewer,
             stacks: Default::default(),
+            stack_prefixes: Default::default(),
             token: TokenDigest([7; 32]),
+            expiry: None,
             created_at: harness.now,
         };
         let grant = LimitedJoinToken {

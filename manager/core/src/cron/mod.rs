@@ -23,6 +23,7 @@
 
 mod rule;
 mod start;
+mod superseded;
 mod update;
 
 pub use start::start;
@@ -46,6 +47,12 @@ pub(crate) fn decide(state: &State, scope: &Scope, now: Timestamp, wall: Timesta
     for service in scope.services(state).filter(|service| !service.removing) {
         let Some(schedule) = &service.spec.schedule else { continue };
         decision.turn_to(service.id);
+        // A user may start a run at the same moment.
+        let expect = Expect { object: ObjectId::Service(service.id), version: service.version };
+        if let Some(run) = superseded::end(state, service, now, wall) {
+            decision.propose(Some(expect), [Change::SetJobRun { service: service.id, run }]);
+            continue;
+        }
         let before = service.cron.clone().unwrap_or_default();
         let verdict = rule::look(schedule, &before, is_under_way(service), wall);
         if let Some(next) = verdict.next {
@@ -54,8 +61,6 @@ pub(crate) fn decide(state: &State, scope: &Scope, now: Timestamp, wall: Timesta
         let mut cron = verdict.cron;
         let run = verdict.begins.map(|due| begin(service, schedule, &mut cron, Some(due), (now, wall)));
         if run.is_some() || cron != before {
-            // A person may start a run at the same moment.
-            let expect = Expect { object: ObjectId::Service(service.id), version: service.version };
             decision.propose(Some(expect), [set(service, Some(cron), run)]);
         }
     }

@@ -200,3 +200,15 @@ fn a_leader_notices_with_its_next_pass_that_its_clock_was_set() {
         assert_eq!(iteration(&harness, id), expected);
     }
 }
+
+#[test]
+fn a_failing_run_gives_way_to_its_fix_at_the_next_time() {
+    let (mut harness, id) = hourly(|job| job.image(crate::testing::BROKEN_IMAGE));
+    harness.run_for(2 * HOUR);
+    harness.update_image(id, "report:2");
+    harness.run_for(MINUTE);
+    assert_eq!(iteration(&harness, id), Some(1));
+    harness.run_for(HOUR);
+    assert_eq!(iteration(&harness, id), Some(2));
+    assert_eq!(harness.live(id)[0].spec.task.container.image, "report:2");
+}

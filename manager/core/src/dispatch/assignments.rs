@@ -108,7 +108,7 @@ impl SentAssignments {
             // A stop that was told is not taken back: the node has begun it.
             let was_told = known.as_ref().is_some_and(|wish| wish.desired > DesiredState::Running);
             let wish = Wish::of(task, is_held(id) && !was_told);
-            if wish.desired != task.desired {
+            if wish.desired != task.desired_on_node() {
                 self.held.insert(id);
             }
             if known.as_ref() != Some(&wish) {
@@ -225,7 +225,8 @@ impl Wishes {
 
 impl Wish {
     fn of(task: &Task, is_held: bool) -> Self {
-        let desired = if is_held { task.desired.min(DesiredState::Running) } else { task.desired };
+        let desired = task.desired_on_node();
+        let desired = if is_held { desired.min(DesiredState::Running) } else { desired };
         let orphaned = task.status.state == TaskState::Orphaned;
         Self { desired, orphaned, connections: task.connections.clone() }
     }

@@ -28,9 +28,14 @@ pub fn check_read(user: &User, repository: &str) -> Result<(), AccessDenied> {
     let prefixes: Vec<String> = user
         .stacks
         .iter()
-        .map(|stack| format!("{CLUSTER_REGISTRY}/{}/", to_component(stack.as_str())))
+        .map(|stack| match user.stack_prefixes.contains(stack) {
+            true => format!("{CLUSTER_REGISTRY}/{stack}"),
+            false => format!("{CLUSTER_REGISTRY}/{}/", to_component(stack.as_str())),
+        })
         .collect();
-    if prefixes.is_empty() || prefixes.iter().any(|prefix| repository.starts_with(prefix)) {
+    // `shoal.internal/NAME` belongs to no stack, even if a pattern matches it.
+    let is_in_stack = repository.matches('/').count() > 1;
+    if prefixes.is_empty() || is_in_stack && prefixes.iter().any(|prefix| repository.starts_with(prefix)) {
         return Ok(());
     }
     let allowed = format!("names that start with {}", prefixes.join(" or "));
@@ -42,7 +47,7 @@ pub fn check_write(user: &User, repository: &str) -> Result<(), AccessDenied> {
     if user.level < UserRole::Operator {
         return Err(AccessDenied::ReadOnly { user: user.name.clone() });
     }
-    if user.stacks.iter().any(|stack| project_files::owner(repository) == Some(stack.as_str())) {
+    if project_files::owner(repository).is_some_and(|stack| user.has_stack(stack)) {
         return Ok(());
     }
     check_read(user, repository)

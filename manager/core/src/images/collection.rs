@@ -1,6 +1,6 @@
 //! Garbage collection of the catalog, by mark and sweep.
 //!
-//! The roots are the images of services, of their revisions and of tasks; recent uploads and manifests; and the tags in the
+//! The roots are the images of services, revisions, releases and tasks; recent uploads and manifests; and the tags in the
 //! cluster's registry. A manifest keeps its blobs, its children and its referrers. Every manager sweeps when it applies
 //! [`CatalogChange::Collect`](super::CatalogChange::Collect), so a change to these rules needs a new feature level.
 
@@ -32,19 +32,22 @@ pub fn is_due(state: &State, now: Timestamp) -> bool {
     has_garbage(&images_of(service_specs(state))) && has_garbage(&images_in_use(state))
 }
 
-/// Returns the images and project files of all services, revisions and tasks.
+/// Returns the images and project files of all services, revisions, releases and tasks.
 pub(super) fn images_in_use(state: &State) -> BTreeSet<ImageName> {
-    images_of(service_specs(state).chain(state.tasks().map(|task| &task.spec)))
+    images_of(service_specs(state).chain(state.tasks().map(|task| &*task.spec)))
 }
 
-fn service_specs(state: &State) -> impl Iterator<Item = &Arc<ServiceSpec>> {
-    state.services().flat_map(|service| {
+fn service_specs(state: &State) -> impl Iterator<Item = &ServiceSpec> {
+    let releases = state.stacks().flat_map(|stack| state.releases(stack.id));
+    let released = releases.flat_map(|release| &release.spec.services).map(|one| &one.spec);
+    let specs = state.services().flat_map(|service| {
         let revisions = service.revisions.iter().map(|revision| &revision.spec);
         revisions.chain(service.previous.iter().map(|previous| &previous.spec)).chain([&service.spec])
-    })
+    });
+    specs.map(Arc::as_ref).chain(released)
 }
 
-fn images_of<'a>(specs: impl Iterator<Item = &'a Arc<ServiceSpec>>) -> BTreeSet<ImageName> {
+fn images_of<'a>(specs: impl Iterator<Item = &'a ServiceSpec>) -> BTreeSet<ImageName> {
     let (mut images, mut archives) = (BTreeSet::new(), BTreeSet::new());
     for spec in specs {
         images.insert(spec.task.container.image.as_str());

@@ -132,7 +132,9 @@ mod tests {
             name: "eve".parse().unwrap(),
             level: UserRole::Viewer,
             stacks: ["shop".parse().unwrap()].into_iter().collect(),
+            stack_prefixes: Default::default(),
             token: TokenDigest([0; 32]),
+            expiry: None,
             created_at: Timestamp(0),
         };
         let listed = list(&harness.state, Some(&user), harness.now);

@@ -110,7 +110,9 @@ mod tests {
                 name: "eve".parse().unwrap(),
                 level,
                 stacks: [own.parse().unwrap()].into(),
+                stack_prefixes: Default::default(),
                 token: TokenDigest([0; 32]),
+                expiry: None,
                 created_at: Timestamp(0),
             };
             access::check_write(&user, &repository("shop_prod")).is_ok()

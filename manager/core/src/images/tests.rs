@@ -161,7 +161,9 @@ fn a_stack_user_has_only_the_namespace_of_the_stack() {
         name: "eve".parse().unwrap(),
         level: UserRole::Operator,
         stacks: ["shop".parse().unwrap()].into(),
+        stack_prefixes: Default::default(),
         token: TokenDigest([0; 32]),
+        expiry: None,
         created_at: Timestamp(0),
     };
     let own = "shoal.internal/shop/web";

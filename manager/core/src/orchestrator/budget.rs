@@ -196,7 +196,7 @@ mod tests {
         // With two to spare, one may fail.
         for (min, is_made) in [("3", false), ("2", true)] {
             let (mut harness, web, _) = harness(min, |web| web.parallelism(1));
-            harness.update_image(web, "app:2");
+            harness.update(web, |spec| spec.task.force_update += 1);
             let (state, now) = (&harness.state, harness.now);
             let late = crate::reconcile::pass(state, now, &mut Others(1 << 100), &harness.liveness);
             harness.fail_one(web);

@@ -29,7 +29,13 @@ use proto::model::{
     DesiredState, GivenUp, IdSource, JobEnd, JobRun, PreviousSpec, RestartCondition, RestartHistory,
     RestartPolicy, Service, ServiceMode, SlotKey, Task, TaskState, Timestamp,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+/// How long a one-off job waits for a node. Only a node notices that the job's client is gone.
+const ONE_OFF_PLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A service as it is after a person asked for something: a job runs anew, whatever else is different.
 pub fn begin(service: Service, now: Timestamp) -> Service {
@@ -314,7 +320,10 @@ impl Run<'_> {
         decision: &mut Decision,
     ) -> Option<JobEnd> {
         let config = self.service.spec.job;
-        let deadline = config.deadline.map(|span| (span, self.moment.due(run.started_at + span, span)));
+        let is_unplaced = self.service.spec.is_one_off()
+            && !self.state.tasks_of(self.service.id).any(|task| slots::is_live(task) && task.node.is_some());
+        let limit = if is_unplaced { Some(ONE_OFF_PLACEMENT_TIMEOUT) } else { config.deadline };
+        let deadline = limit.map(|span| (span, self.moment.due(run.started_at + span, span)));
         let is_beyond = config.backoff_limit.is_some_and(|limit| run.failures > limit);
         let failure = match deadline {
             _ if is_complete => None,

@@ -28,6 +28,7 @@ pub mod placement;
 pub mod replicated;
 pub mod restart;
 pub(crate) mod slots;
+mod spare_capacity;
 pub mod taints;
 pub mod volume_binding;
 
@@ -105,7 +106,7 @@ pub(crate) fn runs(state: &State, task: &Task) -> bool {
 }
 
 /// The order that applies to a slot. Start-first falls back to stop-first if both tasks would write to the slot's volume, or if the
-/// new one needs the old one's host port.
+/// new one needs the old one's host port or, with a default order, its capacity.
 pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: RolloutOrder) -> RolloutOrder {
     let (spec, _) = canary::wanted(service, slot);
     let is_written = || match slot {
@@ -116,7 +117,9 @@ pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: R
         SlotKey::Node(_) => volume_binding::handed_over(&spec.task).is_some(),
     };
     let falls_back = order == RolloutOrder::StartFirst
-        && (is_written() || host_ports::blocks_replacement(state, service.id, slot, spec));
+        && (is_written()
+            || host_ports::blocks_replacement(state, service.id, slot, spec)
+            || spare_capacity::is_lacking(state, service, slot));
     if falls_back { RolloutOrder::StopFirst } else { order }
 }
 

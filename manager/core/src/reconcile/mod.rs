@@ -21,7 +21,7 @@ use crate::{
     liveness::{self, Calm, Liveness},
     moment::Moment,
     orchestrator::{enforcer, global, handover, job, replicated, restart, taints},
-    payloads, reaper, routes, scheduler, stacks,
+    payloads, reaper, releases, routes, scheduler, stacks,
     state::{Change, State, Transaction},
     updater,
 };
@@ -126,7 +126,8 @@ impl Reconciler {
         loops.run("replacement", |state| replacement::decide(state, now, liveness));
         loops.run("taints", |state| taints::decide(state, moment));
         loops.run("edge", |state| routes::decide(state, now, ids));
-        loops.run_on("updater", |state, scope| updater::decide(state, scope, rollouts, moment, ids));
+        loops
+            .run_on("updater", |state, scope| updater::decide(state, scope, rollouts, moment, liveness, ids));
         loops.run_on("replicated", |state, scope| replicated::decide(state, scope, tasks_max, now, ids));
         loops.run_on("global", |state, scope| global::decide(state, scope, now, ids));
         loops.run_on("cron", |state, scope| cron::decide(state, scope, now, liveness.wall(now)));
@@ -134,6 +135,7 @@ impl Reconciler {
         loops.run_on("enforcer", |state, scope| enforcer::decide(state, scope, moment, ids));
         loops.run_on("restart", |state, scope| restart::decide(state, scope, moment, ids));
         loops.run_on("handover", |state, scope| handover::decide(state, scope, moment));
+        loops.run("releases", |state| releases::decide(state, moment, ids));
         loops.run("stacks", stacks::decide);
         loops.run_on("allocator", |state, scope| allocator::decide(state, scope, moment));
         loops.run("scheduler", |state| scheduler::decide_again(state, now, liveness, waiting));

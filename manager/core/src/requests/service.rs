@@ -13,6 +13,7 @@ use super::{
     volume_passwords,
 };
 use crate::{
+    cluster::features::stores_reasons,
     cron,
     networks::{
         self,
@@ -24,8 +25,8 @@ use crate::{
     updater::{self, ControlError, GoBack, RollbackError},
 };
 use proto::model::{
-    MinAvailable, NetworkId, PayloadKind, Problems, PublishedPort, Service, ServiceId, ServiceSpec,
-    Timestamp, cluster::IngressUnsupported, edge::EDGE_SERVICE,
+    MinAvailable, NetworkId, PayloadKind, Problems, PublishedPort, RolloutReason, Service, ServiceId,
+    ServiceSpec, Timestamp, cluster::IngressUnsupported, edge::EDGE_SERVICE,
 };
 use std::mem::discriminant;
 
@@ -395,7 +396,13 @@ pub fn control(
     check_present(service)?;
     check_not_edge(service)?;
     match control {
-        Control::Pause => Ok(put(service.version, updater::pause(service, now)?)),
+        Control::Pause => {
+            let mut paused = updater::pause(service, now)?;
+            if let Some(rollout) = paused.rollout.as_mut().filter(|_| stores_reasons(state)) {
+                rollout.reason.get_or_insert(RolloutReason::PausedByUser);
+            }
+            Ok(put(service.version, paused))
+        }
         Control::Resume => Ok(put(service.version, updater::resume(service, now)?)),
         Control::Promote => Ok(put(service.version, updater::promote(service)?)),
         Control::Cancel => {

@@ -13,8 +13,8 @@ use crate::{
 use proto::{
     model::{
         Content, Id, IdSource, Name, Network, NetworkId, NetworkSpec, PayloadId, PayloadKind, PayloadName,
-        Problems, RolloutState, Service, ServiceId, ServiceSpec, Stack, StackId, StackService, StackSpec,
-        Timestamp, field_path::REPLICAS, problem::Subject, stack::stack_of,
+        Problems, RestartCondition, RolloutState, Service, ServiceId, ServiceSpec, Stack, StackCondition,
+        StackId, StackService, StackSpec, Timestamp, field_path::REPLICAS, problem::Subject, stack::stack_of,
     },
     wire::ErrorObject,
 };
@@ -109,17 +109,44 @@ pub struct Applied {
     pub state: State,
 }
 
-/// Makes a stack what is asked for, or says everything that is in the way.
-///
-/// `contents` are those of the spec's secrets and configs, in their order.
-///
-/// Each part is asked for as if alone, on what those before it left. So one part is refused for the same reasons as it
-/// would be by itself, and all refusals are found.
+/// The part of a stack's spec to apply.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Selection {
+    /// The services of the spec that stay as they are.
+    pub skipped: BTreeSet<Name>,
+    /// The services whose tasks are replaced even if their spec is unchanged.
+    pub reruns: BTreeSet<Name>,
+    /// The services outside the spec that are removed even without `prune`.
+    pub removed: BTreeSet<Name>,
+    /// Whether all objects outside the spec are removed.
+    pub prune: bool,
+    /// Whether new services start without waiting for their dependencies.
+    pub ignores_dependencies: bool,
+}
+
+/// Applies all of a stack's spec, without a release.
+#[cfg(any(test, feature = "testing"))]
 pub fn apply(
     state: &State,
     spec: StackSpec,
     contents: Vec<Content>,
     prune: bool,
+    ids: &NewIds,
+    now: Timestamp,
+) -> Result<Applied, Problems> {
+    apply_selected(state, spec, contents, &Selection { prune, ..Selection::default() }, ids, now)
+}
+
+/// Applies a stack's spec, or returns every reason why it is rejected.
+///
+/// `contents` are those of the spec's secrets and configs, in their order.
+///
+/// Each object is requested separately, on the state that the earlier ones leave, so it passes the same checks as on its own.
+pub(crate) fn apply_selected(
+    state: &State,
+    spec: StackSpec,
+    contents: Vec<Content>,
+    selection: &Selection,
     ids: &NewIds,
     now: Timestamp,
 ) -> Result<Applied, Problems> {
@@ -157,15 +184,19 @@ pub fn apply(
     }
     stacks::check(&spec, &mut work.problems);
     let mut waiting: BTreeSet<ServiceId> = known.map(|stack| stack.waiting.clone()).unwrap_or_default();
-    for one in &spec.services {
+    for one in spec.services.iter().filter(|one| !selection.skipped.contains(&one.spec.name)) {
         // The network's own error is the cause, and already fails the deployment.
         if one.spec.task.attachments.iter().any(|attachment| rejected.contains(&attachment.network)) {
             continue;
         }
+        if let Some(edge) = routes::displaced_edge(&work.scratch, &one.spec) {
+            let removal = service::remove(edge, now);
+            work.take(Ok::<_, Problems>(removal), "STACK");
+        }
         let is_it = |former: &&StackService| former.spec.name == one.spec.name;
         let former = known.and_then(|stack| stack.spec.services.iter().find(is_it));
-        let created = work.service(&spec.name, one, former, ids);
-        waiting.extend(created.filter(|_| !one.depends_on.is_empty()));
+        let created = work.service(&spec.name, one, former, selection.reruns.contains(&one.spec.name), ids);
+        waiting.extend(created.filter(|_| !one.depends_on.is_empty() && !selection.ignores_dependencies));
     }
     let (mut leaving, mut leaving_payloads, mut gone) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     if let Some(stack) = known {
@@ -174,21 +205,27 @@ pub fn apply(
         let still =
             |id: &&NetworkId| state.network(**id).is_some_and(|network| !named.contains(&network.spec.name));
         leaving = stack.leaving.iter().filter(still).copied().collect();
-        if prune {
-            gone = work.remove_unnamed(stack, &spec);
+        gone = work.remove_unnamed(stack, &spec, selection);
+        if selection.prune {
             leaving.extend(work.leaving(stack, &named));
         }
-        leaving_payloads = work.leaving_payloads(stack, &spec, prune);
+        leaving_payloads = work.leaving_payloads(stack, &spec, selection.prune);
     }
     work.follow(&spec, &renewed);
     work.check_claims(state, &spec);
     waiting.retain(|id| !gone.contains(id));
+    let as_applied = |one: StackService| match selection.skipped.contains(&one.spec.name) {
+        true => known?.spec.services.iter().find(|former| former.spec.name == one.spec.name).cloned(),
+        false => Some(one),
+    };
+    spec.services = spec.services.into_iter().filter_map(as_applied).collect();
     let id = known.map_or(ids.stack, |stack| stack.id);
     let stack = Stack {
         id,
         version: 0,
         created_at: known.map_or(now, |stack| stack.created_at),
         updated_at: now,
+        ttl: known.and_then(|stack| stack.ttl.clone()),
         spec: Arc::new(spec),
         waiting,
         leaving,
@@ -323,9 +360,11 @@ impl Work {
         // The state checks routes against all services that are not expected. A later part may still change the stack's own, so
         // those are left to `check_claims`.
         let own_expects = part.expect.len();
-        let has_routes =
-            |change: &Change| matches!(change, Change::PutService(it) if !it.spec.routes.is_empty());
-        if part.changes.iter().any(has_routes) {
+        let has_claims = |change: &Change| match change {
+            Change::PutService(it) => !it.spec.routes.is_empty() || !it.spec.ports.is_empty(),
+            _ => false,
+        };
+        if part.changes.iter().any(has_claims) {
             let members = self.members.iter().map(|&id| ObjectId::Service(id));
             part.expect
                 .extend(members.map(|object| Expect { object, version: self.scratch.version_of(object) }));
@@ -378,12 +417,13 @@ impl Work {
         }
     }
 
-    /// Creates or updates a service; says its id if it is new.
+    /// Creates or updates a service; returns its ID if it is new.
     fn service(
         &mut self,
         stack: &Name,
         asked: &StackService,
         former: Option<&StackService>,
+        reruns: bool,
         ids: &NewIds,
     ) -> Option<ServiceId> {
         let spec = &asked.spec;
@@ -406,7 +446,7 @@ impl Work {
         let mut spec =
             routes::with_label_routes(&self.scratch, stack_kept::kept(asked, former, &present.spec));
         // Tasks replaced by force are not to be replaced again.
-        spec.task.force_update = present.spec.task.force_update;
+        spec.task.force_update = present.spec.task.force_update.wrapping_add(reruns.into());
         let is_recorded = self.scratch.stack_named(stack).is_some_and(|it| it.records_kernel_options);
         stack_kernel_options::defer(&mut spec, &present, former.filter(|_| is_recorded));
         // Docker has it that asking again resumes.
@@ -414,7 +454,13 @@ impl Work {
         let is_paused = present.rollout.as_ref().is_some_and(|rollout| paused.contains(&rollout.state));
         let object =
             StackObject::Service { before: Some(present.spec.clone()), after: Some(Arc::new(spec.clone())) };
-        if *present.spec == spec && !is_paused {
+        // A step's first failure pauses its rollout, and a retry may still complete it.
+        let has_completed = || {
+            present.spec.task.restart.condition != RestartCondition::Any
+                && present.replicas() != Some(0)
+                && stacks::conditions::meets(&self.scratch, &present, StackCondition::Completed)
+        };
+        if *present.spec == spec && (!is_paused || has_completed()) {
             self.note(&spec.name, Action::None, object);
             return None;
         }
@@ -456,11 +502,17 @@ impl Work {
         }
     }
 
-    /// Removes the services that a stack no longer names.
-    fn remove_unnamed(&mut self, stack: &Stack, spec: &StackSpec) -> BTreeSet<ServiceId> {
+    /// Removes the selected services that a stack no longer names.
+    fn remove_unnamed(
+        &mut self,
+        stack: &Stack,
+        spec: &StackSpec,
+        selection: &Selection,
+    ) -> BTreeSet<ServiceId> {
         let is_named = |service: &Service| spec.services.iter().any(|one| one.spec.name == service.spec.name);
         let unnamed: Vec<Arc<Service>> = stacks::services_of(&self.scratch, stack)
-            .filter(|service| !service.removing && !is_named(service))
+            .filter(|service| selection.prune || selection.removed.contains(&service.spec.name))
+            .filter(|service| !service.removing && !is_named(service) && !service.spec.is_one_off())
             .cloned()
             .collect();
         for service in &unnamed {

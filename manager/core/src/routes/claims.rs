@@ -17,8 +17,8 @@ use crate::{
     state::{Expect, ObjectId, State},
 };
 use proto::model::{
-    Cluster, HostPattern, PayloadKind, PayloadName, Route, Service, edge::EDGE_SERVICE,
-    route::SITE_ROUTES_MAX,
+    Cluster, HostPattern, PayloadKind, PayloadName, Route, Service, ServiceSpec, cluster::RELEASES_LEVEL,
+    edge::EDGE_SERVICE, route::SITE_ROUTES_MAX,
 };
 use std::collections::BTreeMap;
 
@@ -115,17 +115,42 @@ fn check(
     if !gained.is_empty() {
         check_hosts(state, service, &gained, &is_other)?;
         let others = state.services().map(|other| &**other).filter(|other| is_other(other));
-        check_edge_can_start(state, others.chain([service]))?;
+        let blockers = others.chain([service]).filter(|it| !is_releasing_ports(state, it));
+        check_edge_can_start(state, blockers)?;
     }
+    // A stack may replace its routes with a port. If that update is rolled back, the proxies start once the port is free.
+    let may_replace = matches!(owner, Owner::Stack(_)) && allows_port_handover(state);
+    let is_kept = |it: HeldRoute<'_>| !(may_replace && it.is_previous && it.owner == owner);
     let needs_edge = || {
         state.builtin_sites().next().is_some()
-            || held_by(service).next().is_some()
-            || held(state).any(|it| is_other(it.service))
+            || held_by(service).any(is_kept)
+            || held(state).any(|it| is_other(it.service) && is_kept(it))
     };
     match edge_conflict(before, service) {
         Some(error) if needs_edge() => Err(error),
         _ => Ok(()),
     }
+}
+
+fn allows_port_handover(state: &State) -> bool {
+    state.cluster().is_some_and(|cluster| cluster.feature_level >= RELEASES_LEVEL)
+}
+
+/// Returns the edge service if `spec` publishes one of its ports. A deployment removes it first, and [`check_request`] rejects that
+/// deployment if any site remains.
+pub(crate) fn displaced_edge<'a>(state: &'a State, spec: &ServiceSpec) -> Option<&'a Service> {
+    let edge: &Service = edge_service(state)?;
+    let mut published = spec.ports.iter().filter_map(ports::PortNumber::of);
+    (allows_port_handover(state) && published.any(|port| EDGE_PORTS.contains(&port))).then_some(edge)
+}
+
+/// Returns whether a service can block the edge service only until its update completes. The proxies start then.
+fn is_releasing_ports(state: &State, service: &Service) -> bool {
+    let mut published = ports::published(service).filter_map(|port| ports::PortNumber::of(&port));
+    allows_port_handover(state)
+        && service.spec.name.as_str() != EDGE_SERVICE
+        && service.rollout.as_ref().is_some_and(|rollout| rollout.state.in_progress())
+        && !published.any(|port| EDGE_PORTS.contains(&port))
 }
 
 fn check_secrets<'a>(

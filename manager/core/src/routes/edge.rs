@@ -54,7 +54,7 @@ pub(crate) fn decide(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> D
     match (edge_service(state), settings) {
         (None, None) => {}
         (None, Some(settings)) => {
-            // Requests keep the name and the ports free, but a reopened rollout can hold its previous ports again.
+            // Requests keep the name and the ports free, but an unfinished update still holds its previous ports.
             if check_edge_can_start(state, state.services().map(|service| &**service)).is_ok() {
                 let id = Id::from_bits(ids.next_bits());
                 decision.propose(None, put(updater::new_service(id, spec(settings, 0), now)));

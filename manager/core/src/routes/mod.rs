@@ -18,7 +18,7 @@ mod tests;
 mod traefik;
 
 pub(crate) use backends::is_backend;
-pub(crate) use claims::{check_cancel, check_cluster_put, check_request, check_service_put};
+pub(crate) use claims::{check_cancel, check_cluster_put, check_request, check_service_put, displaced_edge};
 pub use config::{EdgeConfig, EdgeDelta};
 pub(crate) use edge::{decide, has_eligible_node};
 pub use edge::{edge_service, replace_proxy};

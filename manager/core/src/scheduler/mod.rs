@@ -42,6 +42,7 @@ mod rules;
 mod spread;
 #[cfg(test)]
 mod tests;
+mod trial;
 mod waiting;
 
 use crate::{
@@ -54,6 +55,7 @@ use crate::{
 pub(crate) use affinity_peers::{is_followed, packs};
 pub(crate) use choice::regret;
 pub use fits::{NodeFit, fits};
+pub(crate) use trial::try_replacements;
 pub(crate) use waiting::Waiting;
 
 use addresses::Addresses;

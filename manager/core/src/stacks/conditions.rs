@@ -10,10 +10,14 @@ use proto::{
 };
 use std::collections::BTreeSet;
 
-/// Whether a dependency has come far enough. One that is gone holds nobody up.
+/// Returns whether a dependency meets its condition. One that does not exist does.
 pub fn is_met(state: &State, dependency: &StackDependency) -> bool {
-    let Some(service) = state.service_named(&dependency.service) else { return true };
-    if service.spec.schedule.is_some() && dependency.condition == StackCondition::Started {
+    state.service_named(&dependency.service).is_none_or(|service| meets(state, service, dependency.condition))
+}
+
+/// Returns whether a service meets a condition with its current spec.
+pub fn meets(state: &State, service: &Service, condition: StackCondition) -> bool {
+    if service.spec.schedule.is_some() && condition == StackCondition::Started {
         // It is there, and its first run may be a month away.
         return true;
     }
@@ -24,11 +28,11 @@ pub fn is_met(state: &State, dependency: &StackDependency) -> bool {
         is_asked || status.state >= TaskState::Running
     };
     let is_healthy = |status: &TaskStatus| status.state == TaskState::Running && status.is_ready();
-    if service.spec.mode.is_job() && dependency.condition == StackCondition::Completed {
+    if service.spec.mode.is_job() && condition == StackCondition::Completed {
         let end = service.job.as_ref().and_then(|run| run.end.as_ref());
         return end.is_some_and(|end| end.failure.is_none());
     }
-    match dependency.condition {
+    match condition {
         StackCondition::Started => slots(state, service, has_begun) >= wanted,
         StackCondition::Healthy => slots(state, service, is_healthy) >= wanted,
         StackCondition::Completed => {
@@ -65,7 +69,7 @@ pub fn in_words(dependency: &StackDependency) -> String {
 }
 
 /// How many places of a service there are to be.
-fn wanted(state: &State, service: &Service) -> usize {
+pub fn wanted(state: &State, service: &Service) -> usize {
     match service.spec.mode {
         ServiceMode::Replicated { .. } => service.replicas().unwrap_or(0) as usize,
         // Not all of its tasks are there at the same time.
@@ -79,7 +83,7 @@ fn wanted(state: &State, service: &Service) -> usize {
 }
 
 /// How many places have a task of the present version of which this is so. What failed was never there.
-fn slots(state: &State, service: &Service, is_so: impl Fn(&TaskStatus) -> bool) -> usize {
+pub fn slots(state: &State, service: &Service, is_so: impl Fn(&TaskStatus) -> bool) -> usize {
     let failed = [TaskState::Rejected, TaskState::Orphaned, TaskState::Failed];
     let tasks = state.tasks_of(service.id).filter(|task| {
         let status = &task.status;

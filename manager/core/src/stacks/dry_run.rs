@@ -50,7 +50,7 @@ pub fn foresee(
     ids: &mut dyn IdSource,
 ) -> Vec<DryRunTask> {
     let jobs: BTreeSet<&Name> = completed_for_others(state).collect();
-    let mut scratch = state.clone();
+    let mut scratch = state.without_releases();
     let mut now = now;
     let mut made: Vec<(DryRunTask, TaskId)> = Vec::new();
     for _ in 0..STEPS_MAX {
@@ -65,6 +65,7 @@ pub fn foresee(
                 note(change, state, &before, services, &mut made);
             }
         }
+        note_blocked(&scratch, services, &mut made);
         if made.len() >= TASKS_MAX {
             break;
         }
@@ -124,11 +125,13 @@ fn note(
 ) {
     let Change::CreateTask(new) = change else { return };
     let is_known = |(one, _): &(DryRunTask, TaskId)| (one.service, one.slot) == (new.service, new.slot);
+    // The slot is no longer blocked.
+    made.retain(|entry| !is_known(entry) || entry.0.message.is_empty());
     if !services.contains(&new.service) || made.iter().any(is_known) {
         return;
     }
     let present = |state: &State| {
-        let in_slot = state.tasks_of(new.service).filter(|task| task.slot == new.slot);
+        let in_slot = state.tasks_of(new.service).filter(|task| task.slot == new.slot && !task.preflight);
         in_slot.filter(|task| !task.status.state.is_terminal()).map(|task| task.id).last()
     };
     // By now the old one may have been told to stop.
@@ -139,11 +142,25 @@ fn note(
     ));
 }
 
+/// Adds the replacements that are not created because their preflight finds no node.
+fn note_blocked(state: &State, services: &BTreeSet<ServiceId>, made: &mut Vec<(DryRunTask, TaskId)>) {
+    for task in state.tasks_unplaced().filter(|task| task.preflight && services.contains(&task.service)) {
+        let (service, slot, message) = (task.service, task.slot, task.status.message.to_string());
+        if !made.iter().any(|(one, _)| (one.service, one.slot) == (service, slot)) {
+            let replaces = state.tasks_in(service, slot).find(|old| old.is_runnable()).map(|old| old.id);
+            made.push((DryRunTask { service, slot, replaces, node: None, message }, task.id));
+        }
+    }
+}
+
 /// Fills in where the tasks went. Those that went nowhere before their places were given up are left out: a service may shrink
 /// while it is updated.
 fn finished(made: Vec<(DryRunTask, TaskId)>, state: &State) -> Vec<DryRunTask> {
     let tasks: BTreeMap<TaskId, &Task> = state.tasks().map(|task| (task.id, task.as_ref())).collect();
     let filled = |(mut foreseen, id): (DryRunTask, TaskId)| {
+        if !foreseen.message.is_empty() {
+            return Some(foreseen);
+        }
         let task = tasks.get(&id)?;
         let is_placed = task.status.state >= TaskState::Assigned;
         foreseen.node = task.node.filter(|_| is_placed);
@@ -164,7 +181,7 @@ fn reports(state: &State, jobs: &BTreeSet<&Name>, now: Timestamp) -> Transaction
         if observed < TaskState::Assigned || observed.is_terminal() {
             return None;
         }
-        let next = match task.desired {
+        let next = match task.desired_on_node() {
             DesiredState::Shutdown | DesiredState::Remove => TaskState::Shutdown,
             DesiredState::Ready => TaskState::Ready,
             DesiredState::Running if observed == TaskState::Running && jobs.contains(&task.spec.name) => {

@@ -3,16 +3,17 @@
 //!
 //! A service waits only before its first start. Once what it depends on has come far enough it is let go for good, so
 //! that a database which fails later does not take the services that need it along. Its tasks are made all the same, and
-//! say what they wait for.
+//! report what they wait for. Later updates are ordered by [`crate::releases`].
 
-mod conditions;
+pub(crate) mod conditions;
 mod dry_run;
+pub mod ttl;
 
 pub(crate) use conditions::check;
 pub use dry_run::{DryRunTask, TASKS_MAX, foresee};
 
 use crate::{
-    Decision, payloads,
+    Decision, payloads, releases,
     state::{Change, Expect, IpamOwner, ObjectId, State},
 };
 use proto::model::{
@@ -43,7 +44,9 @@ pub fn decide(state: &State) -> Decision {
             stack.leaving_payloads.iter().copied().partition(is_needed);
         let there = gone.iter().filter(|&&id| state.payload(id).is_some());
         changes.extend(there.copied().map(Change::DeletePayload));
-        let nothing_left = leaving.is_empty() && leaving_payloads.is_empty();
+        let nothing_left = leaving.is_empty()
+            && leaving_payloads.is_empty()
+            && ttl::volumes_to_remove(state, stack).is_empty();
         if stack.removing && nothing_left && services_of(state, stack).next().is_none() {
             changes.push(Change::DeleteStack(stack.id));
         } else if waiting != stack.waiting || leaving.len() != stack.leaving.len() || !gone.is_empty() {
@@ -89,7 +92,7 @@ pub fn payloads_of<'a>(state: &'a State, stack: &'a Stack) -> impl Iterator<Item
     state.payloads().filter(move |payload| stack_of(&payload.spec.labels) == Some(name))
 }
 
-/// What a service depends on that has not come far enough.
+/// Returns the direct dependencies that do not meet their conditions, or else one at any depth that the latest release awaits.
 fn unmet<'a>(
     state: &'a State,
     stack: &'a Stack,
@@ -97,7 +100,10 @@ fn unmet<'a>(
 ) -> impl Iterator<Item = &'a StackDependency> {
     let asked = stack.spec.services.iter().find(|one| one.spec.name == service.spec.name);
     let dependencies = asked.into_iter().flat_map(|one| &one.depends_on);
-    dependencies.filter(|dependency| !conditions::is_met(state, dependency))
+    let mut direct = dependencies.filter(move |it| !conditions::is_met(state, it)).peekable();
+    let release =
+        state.latest_release(stack.id).filter(|it| it.options.is_ordered && direct.peek().is_none());
+    direct.chain(release.and_then(|release| releases::unmet_dependency(state, release, &service.spec.name)))
 }
 
 /// Whether nothing is in a network, or on its way there: no service, no holder of an address, and no task that was made

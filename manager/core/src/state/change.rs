@@ -4,17 +4,21 @@ use super::{AuditEvent, ServiceUpdate};
 use crate::{
     certificates::{AcmeAccount, CertificateId, HostCertificate, InternalCa},
     images::CatalogChange,
+    releases::{Progress, Release},
     volumes::{VolumeChange, project_paths::ProjectPaths},
 };
 use proto::model::{
     Alias, AttachedContainer, Autoscaling, Cluster, Content, Cron, DesiredState, Encryption,
     GenericResources, HostPattern, ImageWatch, JobRun, Moved, Name, Network, NetworkAddress, NetworkId, Node,
     NodeId, NodeLease, NodeStatus, NodeTunnel, Payload, PayloadId, Preemptor, RestartHistory, Roll, Rollout,
-    RolloutCounts, RolloutState, Service, ServiceId, SlotKey, SlotProgress, Stack, StackId, TaskId,
-    TaskStatus, Timestamp,
+    RolloutCounts, RolloutState, Service, ServiceId, ServiceSpec, SlotKey, SlotProgress, Stack, StackId,
+    TaskId, TaskStatus, Timestamp,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// Changes that are made together or not at all.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -152,6 +156,13 @@ pub enum Change {
     DeleteService(ServiceId),
     /// Adds a task with its service's present spec.
     CreateTask(NewTask),
+    /// Creates a preflight task, which has its own spec. Needs feature level 13.
+    CreatePreflight {
+        /// The task.
+        task: Box<NewTask>,
+        /// The part of the service's spec that the node is to prepare.
+        spec: Arc<ServiceSpec>,
+    },
     /// Records that the task has what the cluster hands out, or why it still waits for a node.
     SetPending {
         /// The task.
@@ -372,6 +383,20 @@ pub enum Change {
         stack: Name,
         /// All of its locations.
         paths: ProjectPaths,
+    },
+    /// Adds a release to a stack's history. A running one is superseded.
+    AddRelease {
+        /// The stack.
+        stack: StackId,
+        /// The release.
+        release: Box<Release>,
+    },
+    /// Replaces the progress of a stack's latest release.
+    SetReleaseProgress {
+        /// The stack.
+        stack: StackId,
+        /// The progress.
+        progress: Box<Progress>,
     },
 }
 

@@ -29,6 +29,7 @@ impl Change {
             | Change::SetCron { service, .. }
             | Change::SetJobRun { service, .. } => ObjectId::Service(*service),
             Change::CreateTask(new) => ObjectId::Service(new.service),
+            Change::CreatePreflight { task, .. } => ObjectId::Service(task.service),
             Change::SetPending { task, .. }
             | Change::AssignTask { task, .. }
             | Change::SetDesired { task, .. }
@@ -52,7 +53,9 @@ impl Change {
             | Change::DropEditions { payload, .. }
             | Change::DeletePayload(payload) => ObjectId::Payload(*payload),
             Change::PutStack(stack) => ObjectId::Stack(stack.id),
-            Change::DeleteStack(stack) => ObjectId::Stack(*stack),
+            Change::DeleteStack(stack)
+            | Change::AddRelease { stack, .. }
+            | Change::SetReleaseProgress { stack, .. } => ObjectId::Stack(*stack),
             Change::PutCertificate(record) => ObjectId::Certificate(CertificateId::of(&record.host)),
             Change::DeleteCertificate(host) => ObjectId::Certificate(CertificateId::of(host)),
             // Managers create these when they need them. No request supplies their content.

@@ -32,6 +32,7 @@ mod level_9_sample;
 mod loads;
 mod part;
 mod query;
+mod releases;
 mod route_index;
 #[cfg(test)]
 mod samples;
@@ -61,6 +62,7 @@ pub(crate) use task_key::new_task_id;
 
 use crate::{
     images::Catalog,
+    releases::History,
     volumes::{VolumeRecord, project_paths::ProjectPaths},
 };
 use audit::Audit;
@@ -147,6 +149,7 @@ pub struct State {
     volumes: Map<(String, NodeId), Arc<VolumeRecord>>,
     /// By stack name.
     project_paths: Map<Name, Arc<ProjectPaths>>,
+    releases: Map<StackId, Arc<History>>,
     /// What people did.
     audit: Audit,
     touched: Touched,

@@ -21,6 +21,7 @@ impl State {
             networks: kept!(networks, Network),
             payloads: kept!(payloads, Payload),
             stacks: kept!(stacks, Stack),
+            releases: kept!(releases, Stack),
             certificates: self.certificates.part(|id| keeps(ObjectId::Certificate(id))),
             audit: Default::default(),
             ..self.clone()

@@ -53,7 +53,9 @@ fn sample() -> State {
         name: "eve".parse().unwrap(),
         level: UserRole::Operator,
         stacks: ["shop".parse().unwrap()].into(),
+        stack_prefixes: Default::default(),
         token: TokenDigest([7; 32]),
+        expiry: None,
         created_at: Timestamp(5),
     };
     harness.edit_cluster(|cluster| cluster.people = [(eve.id, eve)].into());
@@ -190,7 +192,10 @@ fn states_of_earlier_programs_are_read_whole() {
         for name in ["web", "agent", "report", "db"] {
             assert!(names.iter().any(|known| known == name), "level {level}: {name} is missing in {names:?}");
         }
-        assert_eq!((state.nodes().count(), state.payloads().count(), state.stacks().count()), (4, 1, 1));
+        assert_eq!(
+            (state.nodes().count(), state.payloads().count(), state.stacks().count()),
+            (4, 1, 1 + usize::from(level >= 13))
+        );
         assert_eq!(state.networks().count(), 3);
         // Level 6 added users and the audit log.
         let known = usize::from(level >= 6);

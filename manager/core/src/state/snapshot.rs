@@ -6,12 +6,13 @@ use super::{
 use crate::{
     certificates::{AcmeAccount, HostCertificate, InternalCa},
     images::Catalog,
+    releases::History,
     volumes::{VolumeRecord, project_paths::ProjectPaths},
 };
 use proto::model::{
     Cluster, DesiredState, GenericResources, Moved, Name, Network, NetworkAddress, Node, NodeId, Payload,
-    Preemptor, Service, ServiceId, ServiceSpec, SlotKey, SparseBox, Stack, Task, TaskConnection, TaskExtras,
-    TaskId, TaskStatus, Timestamp,
+    Preemptor, Service, ServiceId, ServiceSpec, SlotKey, SparseBox, Stack, StackId, Task, TaskConnection,
+    TaskExtras, TaskId, TaskStatus, Timestamp,
 };
 use serde::{Deserialize, Serialize, Serializer, ser::SerializeSeq};
 use std::{collections::BTreeMap, sync::Arc};
@@ -56,6 +57,8 @@ struct Flat<T> {
     volumes: Vec<Arc<VolumeRecord>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     project_paths: Vec<(Name, Arc<ProjectPaths>)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    releases: Vec<(StackId, Arc<History>)>,
 }
 
 /// A task whose spec is named by its place in [`Flat::specs`].
@@ -88,6 +91,10 @@ struct BareTask {
     preempted_by: Option<Box<Preemptor>>,
     #[serde(default)]
     moved: Option<Box<Moved>>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    preflight: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    required_volumes: SparseBox<Vec<String>>,
 }
 
 /// Says why a snapshot can't be taken in.
@@ -151,6 +158,7 @@ impl State {
                 .iter()
                 .map(|(stack, paths)| (stack.clone(), paths.clone()))
                 .collect(),
+            releases: self.releases.iter().map(|(stack, history)| (*stack, history.clone())).collect(),
             catalog: self.catalog.clone(),
             certificates: self.certificates().cloned().collect(),
             acme_account: self.acme_account().cloned(),
@@ -199,6 +207,7 @@ impl State {
         state.audit = Audit::of(image.audit);
         state.homes = image.homes.into_iter().collect();
         state.volumes = image.volumes.into_iter().map(|it| ((it.name.clone(), it.node), it)).collect();
+        state.releases = image.releases.into_iter().collect();
         state.project_paths = image.project_paths.into_iter().collect();
         state.catalog = image.catalog;
         state.certificates = Certificates::of(image.certificates, image.acme_account, image.internal_ca);
@@ -248,7 +257,15 @@ impl BareTask {
             addresses,
             unusual,
         } = task;
-        let TaskExtras { start_after, preempted_by, connections, generic, moved } = &**unusual;
+        let TaskExtras {
+            start_after,
+            preempted_by,
+            connections,
+            generic,
+            moved,
+            preflight,
+            required_volumes,
+        } = &**unusual;
         Self {
             id: *id,
             version: *version,
@@ -265,6 +282,8 @@ impl BareTask {
             connections: connections.clone(),
             generic: generic.clone(),
             moved: moved.clone(),
+            preflight: *preflight,
+            required_volumes: required_volumes.clone(),
         }
     }
 
@@ -285,6 +304,8 @@ impl BareTask {
             connections,
             generic,
             moved,
+            preflight,
+            required_volumes,
         } = self;
         Task {
             id,
@@ -298,7 +319,16 @@ impl BareTask {
             desired,
             status,
             addresses,
-            unusual: TaskExtras { start_after, preempted_by, connections, generic, moved }.into(),
+            unusual: TaskExtras {
+                start_after,
+                preempted_by,
+                connections,
+                generic,
+                moved,
+                preflight,
+                required_volumes,
+            }
+            .into(),
         }
     }
 }

@@ -131,7 +131,8 @@ impl State {
     /// Binds a task's slot to its node's copy of a source.
     pub(super) fn bind(&mut self, task: &Task, source: &str) {
         let (Some(node), SlotKey::Replica(_)) = (task.node, task.slot) else { return };
-        if self.node(node).is_none() {
+        // A one-off job's name never recurs, so its bindings would only evict those of removed services.
+        if self.node(node).is_none() || (self.records_volumes() && task.spec.is_one_off()) {
             return;
         }
         let key =

@@ -105,7 +105,7 @@ impl State {
 
     /// Records the copies of a task that was just assigned: it may write to them before any report arrives.
     pub(super) fn record_assignment(&mut self, task: TaskId) {
-        if let Some(task) = self.task(task).filter(|task| has_data(&task.spec) && holds_node(task)).cloned() {
+        if let Some(task) = self.task(task).filter(|task| holds_node(task)).cloned() {
             self.record_copies(&task);
         }
     }

@@ -57,7 +57,7 @@ fn next_state(task: &Task) -> Option<TaskState> {
         let digest = image.split_once('@').map(|(_, digest)| digest);
         image == BROKEN_IMAGE || digest.is_some_and(|digest| digest.starts_with(BROKEN_IMAGE))
     };
-    let next = match task.desired {
+    let next = match task.desired_on_node() {
         DesiredState::Shutdown | DesiredState::Remove => TaskState::Shutdown,
         _ if image == MISSING_IMAGE || is_missing_digest(image) => TaskState::Rejected,
         _ if image == MISSING_ON_FIRST_IMAGE && is_first => TaskState::Rejected,

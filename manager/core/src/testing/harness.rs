@@ -9,6 +9,7 @@ use crate::{
     orchestrator::slots::is_live,
     rebalancer,
     reconcile::{self, Reconciler},
+    releases::{self, Deployment, Options, Origin},
     requests::{
         find, network as network_requests, node as node_requests, payload as payload_requests,
         service::{self as service_requests, Control, ServiceError},
@@ -21,7 +22,7 @@ use crate::{
 use proto::model::{
     Availability, Cluster, Content, HealthStatus, Id, IdSource, NetworkId, NetworkSpec, Node, NodeId,
     NodeSpec, Payload, PayloadId, PayloadKind, PayloadSpec, Roll, Service, ServiceId, ServiceMode,
-    ServiceSpec, Task, TaskId, TaskState, TaskStatus, Timestamp,
+    ServiceSpec, StackSpec, Task, TaskId, TaskState, TaskStatus, Timestamp,
 };
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -113,11 +114,25 @@ impl TestHarness {
         decision
     }
 
-    /// Makes one pass, in which the leader has just heard from every node that is online.
+    /// Makes one pass, in which the leader has just heard from every node that is online. Pulls take no time: if there are
+    /// preflight tasks, their nodes report and the pass continues.
     pub fn pass(&mut self) -> Decision {
         self.hear_all();
         let liveness = self.liveness.clone();
-        self.decide(|state, now, ids| look(state, now, ids, &liveness))
+        let mut transactions = Vec::new();
+        loop {
+            let mut decision = self.decide(|state, now, ids| look(state, now, ids, &liveness));
+            transactions.append(&mut decision.transactions);
+            let is_online = |task: &Task| task.node.is_some_and(|node| !self.offline.contains(&node));
+            let pulls = self.state.tasks().filter(|task| task.is_active_preflight() && is_online(task));
+            let report = agents::report_of(pulls, self.now);
+            if report.changes.is_empty() {
+                decision.transactions = transactions;
+                return decision;
+            }
+            self.apply(&report);
+            transactions.push(report);
+        }
     }
 
     /// Lets the agents do one step; says whether there was one.
@@ -346,6 +361,30 @@ impl TestHarness {
         prune: bool,
         ids: &NewIds,
     ) -> Result<Vec<(String, Action)>, String> {
+        let (spec, contents) = self.resolve_secrets(stack, ids);
+        let applied = stack_requests::apply(&self.state, spec, contents, prune, ids, self.now);
+        let applied = applied.map_err(|problems| problems.to_string())?;
+        self.apply(&applied.transaction);
+        Ok(applied.changes.into_iter().map(|change| (change.name, change.action)).collect())
+    }
+
+    /// Deploys a stack as a release, and returns the release's number.
+    pub fn release(
+        &mut self,
+        stack: StackBuilder,
+        options: Options,
+        origin: Origin,
+    ) -> Result<Option<u64>, String> {
+        let ids = self.stack_ids(&stack);
+        let (spec, contents) = self.resolve_secrets(stack, &ids);
+        let deployment = Deployment { spec, contents, logins: Default::default(), origin, options };
+        let started =
+            releases::deploy(&self.state, deployment, &ids, self.now).map_err(|it| it.to_string())?;
+        self.apply(&started.transaction);
+        Ok(started.release)
+    }
+
+    fn resolve_secrets(&self, stack: StackBuilder, ids: &NewIds) -> (StackSpec, Vec<Content>) {
         let (contents, mut spec) = (stack.contents(), stack.build());
         for used in spec.services.iter_mut().flat_map(|one| &mut one.spec.task.container.secrets) {
             let present = self.state.payload_named(PayloadKind::Secret, &used.name);
@@ -353,10 +392,7 @@ impl TestHarness {
             let found = present.map(|payload| payload.id).or_else(new);
             used.payload = found.expect("it is there, or the stack's");
         }
-        let applied = stack_requests::apply(&self.state, spec, contents, prune, ids, self.now);
-        let applied = applied.map_err(|problems| problems.to_string())?;
-        self.apply(&applied.transaction);
-        Ok(applied.changes.into_iter().map(|change| (change.name, change.action)).collect())
+        (spec, contents)
     }
 
     /// A service that is there.

@@ -177,6 +177,7 @@ pub(super) fn begun(state: RolloutState, cause: Option<String>, now: Timestamp) 
         promoted: false,
         stuck_since: None,
         reason: None,
+        awaits_responses: false,
     }
 }
 

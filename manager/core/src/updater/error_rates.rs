@@ -4,15 +4,19 @@
 //! stop-first update of one replica has no old task left to compare with. The counts are not replicated. A new leader starts from
 //! zero, and takes the old tasks to have had no errors if none of them is left.
 
-use super::revisions;
+use super::{revisions, view::View};
 use crate::{
     image_watch,
     state::{Change, Expect, ObjectId, State, Transaction},
 };
 use proto::model::{
-    FailureAction, Rollout, RolloutState, Service, ServiceId, Timestamp, rollout::MAX_ERROR_RISE,
+    FailureAction, Rollout, RolloutConfig, RolloutState, Service, ServiceId, SlotProgress, Timestamp,
+    cluster::RELEASES_LEVEL, rollout::MAX_ERROR_RISE,
 };
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
 /// The minimum number of responses from which a share of errors is judged.
 const RESPONSES_MIN: u64 = 20;
@@ -27,6 +31,12 @@ const Z_MIN: f64 = 3.0;
 /// The minimum length of half a [`Window`], and its minimum number of responses.
 const HALF_WINDOW: Duration = Duration::from_secs(30);
 const HALF_WINDOW_RESPONSES: u64 = 100;
+
+/// The time that is added to the default monitor period, at most, while there are too few responses.
+const EXTRA_MONITOR: Duration = Duration::from_secs(10);
+
+/// An update waits for responses only if the service had [`RESPONSES_MIN`] of them within this time.
+const RECENT: Duration = Duration::from_secs(60);
 
 /// A count of responses.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -47,6 +57,8 @@ struct Versions {
     windows: BTreeMap<u64, Window>,
     /// The start and task version of the update that is being judged.
     judged: Option<(Timestamp, u64)>,
+    /// The times of the last [`RESPONSES_MIN`] responses, newest first.
+    latest: VecDeque<Timestamp>,
 }
 
 /// A sliding window of two halves. Only responses advance it, so that of a version without tasks keeps its last content.
@@ -72,6 +84,10 @@ impl ErrorRates {
             let responses = Responses { errors: responses.errors.min(responses.total), ..responses };
             let empty = Window { newer_since: now, ..Window::default() };
             versions.windows.entry(task_version).or_insert(empty).add(responses, now);
+            for _ in 0..responses.total.min(RESPONSES_MIN) {
+                versions.latest.push_front(now);
+            }
+            versions.latest.truncate(RESPONSES_MIN as usize);
         }
         versions.judged.is_some()
     }
@@ -81,18 +97,20 @@ impl ErrorRates {
         self.0.retain(|id, _| state.service(*id).is_some_and(|service| service.spec.is_routed()));
     }
 
-    /// Returns the failure action of each update whose share of errors has risen too far.
+    /// Returns the failure action of each update whose share of errors has risen too far, and starts or ends waits for responses.
     pub fn judge(&mut self, state: &State, now: Timestamp) -> Vec<Transaction> {
         let mut transactions = Vec::new();
         for (&id, versions) in self.0.iter_mut().filter(|(_, versions)| versions.judged.is_some()) {
             let Some(service) = state.service(id) else { continue };
             versions.follow(service);
-            let Some(failed) = versions.cause(service).and_then(|cause| fail(service, &cause, now)) else {
-                continue;
+            let change = match versions.cause(service).and_then(|cause| fail(service, &cause, now)) {
+                Some(failed) => Some(Change::PutService(Box::new(failed))),
+                None => versions.change_of_wait(state, service, now),
             };
+            let Some(change) = change else { continue };
             transactions.push(Transaction {
                 expect: vec![Expect { object: ObjectId::Service(id), version: service.version }],
-                changes: vec![Change::PutService(Box::new(failed))],
+                changes: vec![change],
             });
         }
         transactions
@@ -108,6 +126,24 @@ impl Versions {
         }
         self.judged = judged;
         self.windows.retain(|version, _| is_relevant(service, *version));
+    }
+
+    /// Returns the change of [`Rollout::awaits_responses`], if one is due.
+    fn change_of_wait(&self, state: &State, service: &Service, now: Timestamp) -> Option<Change> {
+        let (rollout, config) = (judged_update(service)?, &service.spec.update);
+        let may_wait = state.cluster()?.feature_level >= RELEASES_LEVEL
+            && config.monitor == RolloutConfig::default().monitor
+            && config.failure_action != FailureAction::Continue
+            && config.max_error_rise != Some(100);
+        let has_traffic =
+            self.latest.get(RESPONSES_MIN as usize - 1).is_some_and(|at| now.since(*at) <= RECENT);
+        let has_too_few =
+            self.windows.get(&service.task_version).is_none_or(|it| it.sum().total < RESPONSES_MIN);
+        let awaits_responses = may_wait && has_too_few && (has_traffic || rollout.awaits_responses);
+        (awaits_responses != rollout.awaits_responses).then(|| Change::PutRollout {
+            service: service.id,
+            rollout: Box::new(Rollout { awaits_responses, ..rollout.clone() }),
+        })
     }
 
     /// Returns the cause of the update's failure, if it has failed.
@@ -156,6 +192,18 @@ impl Responses {
     fn percent(self) -> f64 {
         100.0 * self.errors as f64 / self.total.max(1) as f64
     }
+}
+
+/// Returns the time until which an update whose slots are all done still waits for responses, if it does.
+pub(super) fn awaited_until(view: &View<'_>) -> Option<Timestamp> {
+    let moment = view.moment;
+    let slots = view.rollout.awaits_responses.then(|| view.begun())?;
+    let done_at = slots.keys().filter_map(|slot| match slots.get(slot)? {
+        SlotProgress::Done { at, .. } => Some(at),
+        _ => None,
+    });
+    let until = moment.due(done_at.max()? + EXTRA_MONITOR, EXTRA_MONITOR);
+    (until > moment.now).then_some(until)
 }
 
 fn is_relevant(service: &Service, task_version: u64) -> bool {

@@ -4,6 +4,7 @@ use super::{revisions, view::View};
 use crate::{
     cluster::features::stores_reasons,
     image_watch,
+    orchestrator::slots::is_live,
     state::{Change, State},
 };
 use proto::{
@@ -24,7 +25,10 @@ pub(super) fn judge(state: &State, view: &View<'_>, now: Timestamp) -> Option<Ch
         _ if has_failed => (cause(state, view), reason(state, view).filter(|_| stores_reasons(state))),
         _ => return None,
     };
-    let action = image_watch::failure_action(service, config);
+    let action = match image_watch::failure_action(service, config) {
+        FailureAction::Pause if leaves_route_unserved(state, view) => FailureAction::Rollback,
+        action => action,
+    };
     let goes_back = action == FailureAction::Rollback && rollout.state == RolloutState::Updating;
     let pause = |message| {
         let state = match rollout.state {
@@ -53,6 +57,15 @@ pub(super) fn judge(state: &State, view: &View<'_>, now: Timestamp) -> Option<Ch
     }
 }
 
+/// Returns whether the failed task never listened on its route's port, and the task that it replaced is already stopped.
+fn leaves_route_unserved(state: &State, view: &View<'_>) -> bool {
+    view.culprit.and_then(|id| state.task(id)).is_some_and(|task| {
+        let mut slot = state.tasks_in(task.service, task.slot);
+        task.status.reason == Some(TaskReason::NotListening)
+            && !slot.any(|old| is_live(old) && old.task_version != task.task_version)
+    })
+}
+
 fn cause(state: &State, view: &View<'_>) -> String {
     let Some(task) = view.culprit.and_then(|id| state.task(id)) else {
         return format!("{} failed slots", view.failures());
@@ -74,6 +87,6 @@ fn cause(state: &State, view: &View<'_>) -> String {
 fn reason(state: &State, view: &View<'_>) -> Option<RolloutReason> {
     match legacy_errors::task_reason(&state.task(view.culprit?)?.status)? {
         TaskReason::PullingImage | TaskReason::PullFailed => Some(RolloutReason::PullFailed),
-        TaskReason::WaitingForTask | TaskReason::ConnectFailed => None,
+        TaskReason::WaitingForTask | TaskReason::ConnectFailed | TaskReason::NotListening => None,
     }
 }

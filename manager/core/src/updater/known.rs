@@ -55,6 +55,8 @@ pub(super) struct UnderWay {
     busy: BTreeSet<SlotKey>,
     /// The new tasks that find no node.
     pub unplaced: BTreeMap<SlotKey, TaskId>,
+    /// The preflight task of each slot whose old task has not been stopped yet.
+    pub preflights: BTreeMap<SlotKey, TaskId>,
 }
 
 impl UnderWay {
@@ -64,6 +66,7 @@ impl UnderWay {
         }
         self.busy.remove(&slot);
         self.unplaced.remove(&slot);
+        self.preflights.remove(&slot);
     }
 
     /// Takes a slot in that is not known.

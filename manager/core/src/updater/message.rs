@@ -15,6 +15,8 @@ pub(super) fn in_progress(state: &State, view: &View<'_>) -> String {
     let unplaced = view.known.under_way.unplaced.values().next();
     if let Some(task) = unplaced.and_then(|id| state.task(*id)) {
         text += &format!("; slot {} is waiting: {}", task.slot, task.status.message);
+    } else if let Some(slot) = view.pulling(state) {
+        text += &format!("; slot {slot} is waiting for its node to pull the image");
     } else if let (Some(_), Some(min)) = (view.stuck_since(state), service.spec.min_available) {
         text +=
             &format!("; the other slots are waiting because no task can be stopped (--min-available {min})");
@@ -32,6 +34,9 @@ pub(super) fn finished(view: &View<'_>, now: Timestamp) -> Rollout {
     let mut text = format!("{what} completed");
     if view.failures() > 0 {
         text += &format!(", {} of {} slots failed", view.failures(), view.total());
+    }
+    if rollout.awaits_responses {
+        text += "; too few requests to check for 5xx responses: raise --update-monitor";
     }
     if view.left_out() > 0 {
         text += &format!("; {} more will be updated when their nodes are available again", view.left_out());

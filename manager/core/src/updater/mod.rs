@@ -13,6 +13,7 @@
 //! 3. **begin**: while fewer than `parallelism` slots are busy, the next outdated one is replaced; those
 //!    that do not run first, as they have nothing to lose. A slot is busy until its new task runs and
 //!    the delay has passed; it is watched beyond that while the next one goes on, as docker does.
+//!    With stop-first, a running task is stopped only when its replacement can start (`preflight`).
 //! 4. **finish**: when no slot is outdated and none is watched any more, but not before a service that is to have
 //!    tasks has some. An update with canaries ends its first part so when they are done, and is held until a person
 //!    promotes it (`canary`).
@@ -44,6 +45,7 @@ mod error_rates;
 mod judge;
 mod known;
 mod message;
+pub(crate) mod preflight;
 mod revisions;
 mod slot;
 #[cfg(test)]
@@ -60,6 +62,7 @@ pub(crate) use slot::late_at;
 use crate::{
     Decision,
     decision::unchanged,
+    liveness::Liveness,
     moment::Moment,
     orchestrator::slots::SlotTasks,
     reconcile::Scope,
@@ -80,6 +83,7 @@ pub(crate) fn decide(
     scope: &Scope,
     known: &mut Known,
     moment: Moment,
+    liveness: &Liveness,
     ids: &mut dyn IdSource,
 ) -> Decision {
     let mut decision = Decision::default();
@@ -91,7 +95,7 @@ pub(crate) fn decide(
         decision.turn_to(service.id);
         if let Some(rollout) = service.rollout.as_ref().filter(|rollout| rollout.state.in_progress()) {
             let mut view = View::observe(state, scope, service, rollout, before, moment);
-            carry_on(&mut view, state, moment.now, ids, &mut decision);
+            carry_on(&mut view, state, moment.now, liveness, ids, &mut decision);
             // Otherwise all is looked at again, until that time has come.
             if !view.is_ahead {
                 known.0.insert(service.id, view.known);
@@ -126,6 +130,7 @@ fn carry_on(
     view: &mut View<'_>,
     state: &State,
     now: Timestamp,
+    liveness: &Liveness,
     ids: &mut dyn IdSource,
     decision: &mut Decision,
 ) {
@@ -140,8 +145,11 @@ fn carry_on(
             decision.propose(unchanged(service), [change]);
         }
     }
-    view.begin_slots(state, ids, decision);
-    if view.is_finished(state) {
+    view.begin_slots(state, liveness, ids, decision);
+    let is_finished = view.is_finished(state);
+    if is_finished && let Some(until) = error_rates::awaited_until(view) {
+        decision.wake(until);
+    } else if is_finished {
         let rollout = Box::new(message::finished(view, now));
         decision.propose(unchanged(service), [Change::PutRollout { service: service.id, rollout }]);
         return;

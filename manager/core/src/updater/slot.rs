@@ -77,7 +77,7 @@ pub(super) fn begin(
 }
 
 /// The live task of the service's present spec that has not ended; the newest, should there be two.
-fn newest_current<'a>(slot: &SlotTasks<'a>, service: &Service) -> Option<&'a Task> {
+pub(super) fn newest_current<'a>(slot: &SlotTasks<'a>, service: &Service) -> Option<&'a Task> {
     let is_current =
         |task: &&Task| task.task_version == service.task_version && !task.status.state.is_terminal();
     slot.live().filter(is_current).max_by_key(|task| age(task))
@@ -137,6 +137,9 @@ impl Observer<'_> {
                 Some(SlotProgress::Done { at: self.moment.now, failed: self.is_meant_to_go_on() })
             }
             TaskState::Shutdown | TaskState::Orphaned => self.follow(slot, tried),
+            _ if task.is_active_preflight() && is_outdated(slot, self.service) => {
+                self.follow(slot, tried).or_else(|| Some(self.wait(task, tried)))
+            }
             // Replaced because of its node, not because of itself.
             _ if task.desired > DesiredState::Running => self.follow(slot, tried),
             TaskState::Running => Some(self.watch(task, runs.unwrap_or(self.moment.now))),

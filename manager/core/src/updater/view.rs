@@ -3,11 +3,13 @@
 use super::{
     canary,
     known::Unfinished,
+    preflight::{self, Obstacle},
     slot::{self, Observer},
 };
 use crate::{
     Decision,
     decision::unchanged,
+    liveness::Liveness,
     moment::Moment,
     orchestrator::{
         budget::{self, Budget, is_available},
@@ -15,7 +17,7 @@ use crate::{
         slots::{SlotTasks, Slots, is_live},
     },
     reconcile::Scope,
-    state::State,
+    state::{Change, Expect, State},
 };
 use proto::model::{
     Availability, BegunSlots, IdSource, Rollout, RolloutConfig, RolloutCounts, RolloutOrder, RolloutState,
@@ -34,7 +36,7 @@ pub(super) struct View<'a> {
     pub service: &'a Service,
     pub rollout: &'a Rollout,
     pub config: &'a RolloutConfig,
-    moment: Moment,
+    pub moment: Moment,
     /// How many slots may be begun before a person promotes the update; `None` if all may.
     canaries: Option<usize>,
     /// The slots that were looked at, as far as they have come; `None` if they are not begun.
@@ -48,6 +50,21 @@ pub(super) struct View<'a> {
     pub is_ahead: bool,
     /// A task that made a slot fail just now.
     pub culprit: Option<TaskId>,
+}
+
+/// A slot that is next to be replaced.
+struct Candidate<'a> {
+    key: SlotKey,
+    tasks: Vec<&'a Task>,
+    order: RolloutOrder,
+    /// The disruption budget's preconditions.
+    spared: Vec<Expect>,
+}
+
+impl Candidate<'_> {
+    fn slot(&self) -> SlotTasks<'_> {
+        SlotTasks { key: self.key, tasks: &self.tasks }
+    }
 }
 
 impl<'a> View<'a> {
@@ -128,6 +145,9 @@ impl<'a> View<'a> {
         };
         if matches!(progress, SlotProgress::Done { failed: true, .. }) {
             self.culprit = self.culprit.or(task_of(before).map(|task| task.id));
+        }
+        if let Some(task) = task_of(Some(progress)).filter(|task| task.preflight) {
+            self.known.under_way.preflights.insert(slot.key, task.id);
         }
         let is_unplaced = |task: &&Task| task.status.state == TaskState::Pending;
         if let Some(task) = task_of(Some(progress)).filter(is_unplaced) {
@@ -210,42 +230,108 @@ impl<'a> View<'a> {
         all_begun && !self.known.unbegun.outdated.is_empty() && self.is_at_rest()
     }
 
-    /// Begins outdated slots as far as the parallelism allows.
-    pub fn begin_slots(&mut self, state: &State, ids: &mut dyn IdSource, decision: &mut Decision) {
+    /// Returns a slot whose node is still preparing its preflight task.
+    pub fn pulling(&self, state: &State) -> Option<SlotKey> {
+        let mut tasks = self.known.under_way.preflights.values().filter_map(|&id| state.task(id));
+        tasks.find(|task| preflight::is_pulling(state, task)).map(|task| task.slot)
+    }
+
+    /// Replaces the next batch of outdated slots, or records what their replacements are waiting for.
+    pub fn begin_slots(
+        &mut self,
+        state: &State,
+        liveness: &Liveness,
+        ids: &mut dyn IdSource,
+        decision: &mut Decision,
+    ) {
+        if self.pulling(state).is_some() {
+            return;
+        }
+        let (service, now) = (self.service, self.moment.now);
+        let batch = self.next_batch(state, decision);
+        let stopping = batch.iter().filter(|next| next.order == RolloutOrder::StopFirst).map(Candidate::slot);
+        let checked = stopping.filter(|slot| preflight::applies(state, service, self.config, slot)).collect();
+        let mut obstacles = preflight::check(state, service, checked, now, liveness);
+        if obstacles.values().any(|obstacle| matches!(obstacle, Obstacle::Placement(_))) {
+            decision.lacking.insert(service.id);
+            liveness.gathers_until(state, now).into_iter().for_each(|at| decision.wake(at));
+        }
+        for next in batch {
+            let key = next.key;
+            let present: Option<&Task> =
+                self.known.under_way.preflights.get(&key).and_then(|&id| state.task(id)).map(AsRef::as_ref);
+            let progress = if let Some(obstacle) = obstacles.remove(&key) {
+                let (changes, progress) =
+                    preflight::record(state, service, (key, present), obstacle, now, ids);
+                decision.propose(unchanged(service), changes);
+                progress
+            } else {
+                let (mut changes, progress) = slot::begin(state, service, &next.slot(), next.order, now, ids);
+                if let Some(task) = present {
+                    changes.insert(0, Change::DeleteTask(task.id));
+                }
+                decision.propose(next.spared.into_iter().chain(unchanged(service)), changes);
+                Some(progress)
+            };
+            if progress.is_some() {
+                self.known.unbegun.forget(key);
+                self.note(key, progress);
+            }
+        }
+    }
+
+    /// Selects the slots in preflight, and as many outdated ones as the parallelism and the disruption budget allow.
+    fn next_batch<'s>(&self, state: &'s State, decision: &mut Decision) -> Vec<Candidate<'s>> {
+        let service = self.service;
+        let (mut batch, mut budget, mut place) = (Vec::new(), None::<Budget>, None);
+        for (&slot, &task) in &self.known.under_way.preflights {
+            if let Some(next) = self.admit(state, slot, &mut budget, decision) {
+                batch.push(next);
+            } else {
+                let withdrawn = Change::SetRolloutSlot { service: service.id, slot, progress: None };
+                decision.propose(unchanged(service), [withdrawn, Change::DeleteTask(task)]);
+            }
+        }
         let room = match self.config.parallelism {
             0 => usize::MAX,
             parallelism => (parallelism as usize).saturating_sub(self.known.under_way.busy()),
         };
         let canaries = self.canaries.map(|canaries| canaries.saturating_sub(self.tally.begun));
-        let room = canaries.map_or(room, |canaries| canaries.min(room));
-        let (service, now) = (self.service, self.moment.now);
+        let size = canaries.map_or(room, |canaries| canaries.min(room)).saturating_add(batch.len());
         let stops_first = self.config.order == RolloutOrder::StopFirst;
-        let (mut begun, mut budget, mut place) = (Vec::new(), None::<Budget>, None);
-        while begun.len() < room {
-            // Once the budget is used up, those that serve somebody need not be looked at.
+        while batch.len() < size {
+            // Once the budget is used up, serving slots can be skipped.
             let is_used_up = stops_first && budget.as_ref().is_some_and(Budget::is_used_up);
             place = self.known.unbegun.next(place, is_used_up);
             let Some((_, key)) = place else { break };
-            let tasks = tasks_in(state, service, key);
-            let slot = SlotTasks { key, tasks: &tasks };
-            if is_bound(state, service, &slot) {
-                continue;
-            }
-            let order = order_in(state, service, key, self.config.order);
-            let budget = budget.get_or_insert_with(|| Budget::of(state, service));
-            let Some(spared) = budget.grant(state, &slot, order) else {
-                // The fallback to stop-first ends when any node has the host ports free.
-                decision.lacking.extend((order != self.config.order).then_some(service.id));
-                continue;
-            };
-            let (changes, progress) = slot::begin(state, service, &slot, order, now, ids);
-            decision.propose(spared.into_iter().chain(unchanged(service)), changes);
-            begun.push((key, progress));
+            batch.extend(self.admit(state, key, &mut budget, decision));
         }
-        for (slot, progress) in begun {
-            self.known.unbegun.forget(slot);
-            self.note(slot, Some(progress));
+        batch
+    }
+
+    /// Charges a slot to the disruption budget. Returns `None` if its task has to stay for now.
+    fn admit<'s>(
+        &self,
+        state: &'s State,
+        key: SlotKey,
+        budget: &mut Option<Budget>,
+        decision: &mut Decision,
+    ) -> Option<Candidate<'s>> {
+        let service = self.service;
+        let tasks = tasks_in(state, service, key);
+        let slot = SlotTasks { key, tasks: &tasks };
+        if is_bound(state, service, &slot) || !can_begin(state, service, &slot) {
+            return None;
         }
+        let order = order_in(state, service, key, self.config.order);
+        let Some(spared) =
+            budget.get_or_insert_with(|| Budget::of(state, service)).grant(state, &slot, order)
+        else {
+            // The fallback to stop-first ends when any node has the host ports free.
+            decision.lacking.extend((order != self.config.order).then_some(service.id));
+            return None;
+        };
+        Some(Candidate { key, tasks, order, spared })
     }
 
     /// Since when the slots that are left wait for the service's disruption budget, if they do: it leaves none to take
@@ -289,9 +375,8 @@ fn tasks_in<'a>(state: &'a State, service: &Service, slot: SlotKey) -> Vec<&'a T
 /// Whether the slot's task has to stay: the next one could only go to the same node, because of its data, and that takes no
 /// tasks now.
 fn is_bound(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
-    let (spec, _) = canary::wanted(service, slot.key);
     let is_closed = |home| state.node(home).is_some_and(|node| node.spec.availability == Availability::Pause);
-    state.homes_of(spec, slot.key).any(|(_, home)| is_closed(home)) && is_available(state, slot)
+    state.homes_of(&service.spec, slot.key).any(|(_, home)| is_closed(home)) && is_available(state, slot)
 }
 
 /// Whether the slot's task may be replaced: a global one is not stopped while its node would not take the new one.

@@ -34,5 +34,5 @@ pub use record::{Contents, Owner, Status, VolumeChange, VolumeRecord};
 pub use removal::{RemovalError, check_removal, declare_external, is_defined_by_stack};
 pub(crate) use sharing::Sharing;
 pub use usage::{VolumeError, adopt, forget, users, waiting_without};
-pub(crate) use usage::{is_mounted, owner_of_new_copy, tasks_on_copy};
+pub(crate) use usage::{is_mounted, owner_of_new_copy, required_by, tasks_on_copy};
 pub use warnings::{unprobed_warnings, warnings};

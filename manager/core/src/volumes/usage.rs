@@ -1,7 +1,7 @@
 //! Who uses and owns a copy, and the requests that adopt or forget one.
 
 use super::{
-    Contents, Owner, Status, VolumeChange, VolumeRecord, claim::first_slot, describe, is_host_path,
+    Contents, Owner, Status, VolumeChange, VolumeRecord, claim::first_slot, claims, describe, is_host_path,
     mounted_name, named_sources, record::hostname, stand_ins,
 };
 use crate::{
@@ -66,6 +66,25 @@ fn bound_specs<'a>(state: &'a State, copy: &'a VolumeRecord) -> impl Iterator<It
         let is_it = |(source, _)| mounted_name(source, service, slot).as_ref() == Some(&copy.name);
         state.homes_of(spec, slot).any(is_it).then_some(spec)
     })
+}
+
+/// Returns the local volumes that must already exist on an assigned task's node. Only the node can check that in time: a task
+/// is replaced long before the next observation.
+///
+/// Host paths are exempt, since deleting the directory is the only way to remove one on purpose.
+pub(crate) fn required_by(state: &State, task: &Task) -> Vec<String> {
+    let (Some(node), SlotKey::Replica(_)) = (task.node, task.slot) else { return Vec::new() };
+    let required = |source: &str| {
+        let copy = state.volume(&mounted_name(source, &task.spec.name, task.slot)?, node)?;
+        let is_expected = copy.status == Status::Used
+            || state.homes_of(&task.spec, task.slot).any(|(bound, home)| bound == source && home == node);
+        (is_expected && copy.contents != Contents::External).then(|| copy.name.clone())
+    };
+    claims(&task.spec)
+        .map(|claim| claim.source)
+        .filter(|source| !is_host_path(source))
+        .filter_map(required)
+        .collect()
 }
 
 /// Returns the data on a node, each with the services that wait while the node is unavailable.

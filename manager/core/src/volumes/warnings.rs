@@ -10,10 +10,8 @@ use super::{
     stand_ins,
 };
 use crate::state::State;
-use proto::model::{Name, NodeId, ServiceSpec, Template};
+use proto::model::{Name, NodeId, ServiceSpec, Template, stack::stack_of};
 use std::collections::{BTreeMap, BTreeSet};
-
-const OPT_OUT: &str = "if that is intended, set `x-anywhere: true` on the mount";
 
 /// Returns the warnings for some services: one for each that must wait, and at most one for each volume or host path.
 pub fn warnings(state: &State, services: &[Name]) -> Vec<String> {
@@ -66,6 +64,7 @@ fn split(sharing: &Sharing<'_>, spec: &ServiceSpec, claim: Claim<'_>, name: &str
     if sharers.is_empty() && (!claim.binds || replicas(spec) <= Some(1)) || state.nodes().nth(1).is_none() {
         return None;
     }
+    let opt_out = opt_out(spec, name);
     let all = || sharers.iter().copied().chain([spec]);
     let mut services: Vec<&str> = all().map(|spec| spec.name.as_str()).collect();
     services.sort_unstable();
@@ -79,7 +78,7 @@ fn split(sharing: &Sharing<'_>, spec: &ServiceSpec, claim: Claim<'_>, name: &str
     } else if nodes.len() > 1 {
         return Some(format!(
             "has a separate copy on each of the nodes {}, {effect}: stop them, merge the copies, and run `shoal volume adopt --node \
-             NODE {name}`; {OPT_OUT}",
+             NODE {name}`; {opt_out}",
             hostnames(state, name, &nodes)
         ));
     } else if !sharers.is_empty() && (common == 0 || sharing.partners(spec, name).len() < sharers.len()) {
@@ -88,7 +87,7 @@ fn split(sharing: &Sharing<'_>, spec: &ServiceSpec, claim: Claim<'_>, name: &str
         return None;
     };
     Some(format!(
-        "is separate on each node because {cause}, {effect}: constrain them to one node, or use a network file system; {OPT_OUT}"
+        "is separate on each node because {cause}, {effect}: constrain them to one node, or use a network file system; {opt_out}"
     ))
 }
 
@@ -125,12 +124,23 @@ fn failover(
     location: &Location<'_>,
     name: &str,
 ) -> Option<String> {
+    let opt_out = opt_out(spec, name);
     let home = *location.required.as_ref()?.1.first()?;
     (claim.binds && !stand_ins(state, spec, name, home).is_empty()).then(|| {
         format!(
             "exists on several nodes, so {} moves to another copy when its node is down or drained, without what it has written: \
-             constrain it to one node; {OPT_OUT}",
+             constrain it to one node; {opt_out}",
             spec.name
         )
     })
+}
+
+/// Returns how to silence a warning, in the syntax of a Compose file or of `--mount`.
+fn opt_out(spec: &ServiceSpec, name: &str) -> String {
+    let option = match stack_of(&spec.labels) {
+        Some(_) => "x-anywhere: true",
+        None if is_host_path(name) => "bind-anywhere",
+        None => "volume-label=shoal.anywhere=true",
+    };
+    format!("if that is intended, set `{option}` on the mount")
 }

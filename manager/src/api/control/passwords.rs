@@ -103,6 +103,7 @@ of_others! {
     ListNodesResponse
     ListPayloadsResponse
     ListRegistryLoginsResponse
+    ListReleasesResponse
     Network
     Node
     Payload
@@ -135,7 +136,9 @@ mod tests {
             name: "eve".parse().unwrap(),
             level,
             stacks: Default::default(),
+            stack_prefixes: Default::default(),
             token: TokenDigest([7; 32]),
+            expiry: None,
             created_at: Timestamp(0),
         }
     }

@@ -159,6 +159,7 @@ control! {
     explain_service(ExplainServiceRequest) -> ExplainServiceResponse;
     control_rollout(ControlRolloutRequest) -> Service;
     start_job(StartJobRequest) -> Service;
+    run_service(RunServiceRequest) -> Service;
     leave_data(LeaveDataRequest) -> Service;
     service_history(ServiceHistoryRequest) -> ServiceHistoryResponse;
     remove_service(RemoveServiceRequest) -> RemoveServiceResponse;
@@ -180,6 +181,8 @@ control! {
     list_registry_logins(ListRegistryLoginsRequest) -> ListRegistryLoginsResponse;
     remove_registry_login(RemoveRegistryLoginRequest) -> RemoveRegistryLoginResponse;
     apply_stack(ApplyStackRequest) -> ApplyStackResponse;
+    list_releases(ListReleasesRequest) -> ListReleasesResponse;
+    rollback_stack(RollbackStackRequest) -> ApplyStackResponse;
     list_stacks(ListStacksRequest) -> ListStacksResponse;
     get_stack(GetStackRequest) -> Stack;
     remove_stack(RemoveStackRequest) -> RemoveStackResponse;

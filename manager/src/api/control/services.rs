@@ -39,12 +39,15 @@ impl ControlService {
         request: Request<CreateServiceRequest>,
     ) -> Result<wire::Service, Status> {
         let CreateServiceRequest { spec: wanted, registry_login } = request.into_inner();
-        let (id, mut is_refreshed) = (new_id(), false);
+        let id = new_id();
+        let mut unprobed: Option<Vec<String>> = None;
         loop {
             let state = self.state().await?;
             let mut spec = checked(&state, wanted.clone(), None)?;
-            if !is_refreshed && self.refresh_volumes(vec![&spec]).await?.is_some() {
-                is_refreshed = true;
+            if unprobed.is_none()
+                && let Some(warnings) = self.refresh_volumes(vec![&spec]).await?
+            {
+                unprobed = Some(warnings);
                 continue;
             }
             note_volumes(&mut spec, None, self.person());
@@ -68,7 +71,7 @@ impl ControlService {
             }
         }
         info!(service = %id, "service created");
-        self.answer(id)
+        Ok(wire::Service { warnings: self.placement_warnings(id, unprobed), ..self.answer(id)? })
     }
 
     pub(super) async fn list_services(
@@ -93,7 +96,7 @@ impl ControlService {
         request: Request<UpdateServiceRequest>,
     ) -> Result<wire::Service, Status> {
         let UpdateServiceRequest { service: name, version, spec, registry_login } = request.into_inner();
-        self.refresh_for_update(&name, spec.as_ref()).await?;
+        let unprobed = self.refresh_for_update(&name, spec.as_ref()).await?;
         let image =
             spec.as_ref().and_then(|spec| Some(spec.task.as_ref()?.container.as_ref()?.image.clone()));
         let login = registry_login.clone().map(RegistryLogin::from);
@@ -113,7 +116,7 @@ impl ControlService {
             .await?;
         // Programs may do so thousands of times a second, and the record of who did what has it.
         debug!(service = %id, "service updated");
-        self.answer(id)
+        Ok(wire::Service { warnings: self.placement_warnings(id, unprobed), ..self.answer(id)? })
     }
 
     pub(super) async fn rollback_service(
@@ -237,7 +240,7 @@ impl ControlService {
         }
     }
 
-    fn answer(&self, id: ServiceId) -> Result<wire::Service, Status> {
+    pub(super) fn answer(&self, id: ServiceId) -> Result<wire::Service, Status> {
         let state = self.store.latest();
         let service = state
             .service(id)
@@ -259,6 +262,7 @@ pub(super) fn checked(
 ) -> Result<ServiceSpec, Status> {
     let mut spec = spec.ok_or_else(|| Status::invalid_argument("the request has no service"))?;
     spec.resolve_routes(present);
+    manager_core::requests::default_order::resolve(state, present, &mut spec);
     let mut problems = Problems::default();
     addresses::find_networks(state, &mut spec, &mut problems);
     payload_uses::find(state, &mut spec, &mut problems);

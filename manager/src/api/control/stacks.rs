@@ -1,6 +1,8 @@
 //! Stacks: everything of one asked for, and answered, at once.
 
-use super::{ControlService, addresses, image_access::requested_image, services, stack_payloads, validation};
+use super::{
+    ControlService, addresses, image_access::requested_image, releases, services, stack_payloads, validation,
+};
 use crate::{
     clock::RandomIds,
     consensus::store::ProposeError,
@@ -9,9 +11,10 @@ use crate::{
 use manager_core::{
     authz::{check_implicit_volumes, note_volumes},
     liveness::Liveness,
+    releases::{Deployment, Options, Started, deploy},
     requests::{
-        find, registry_login,
-        stack::{self, Action, NewIds, StackChange, StackObject},
+        find,
+        stack::{self, Action, Applied, NewIds, StackChange, StackObject},
     },
     stacks,
     state::{ObjectId, Refusal, State},
@@ -24,7 +27,7 @@ use proto::{
     convert::stack_contents,
     error_detail,
     model::{
-        Id, IdSource, Name, NetworkId, PayloadKind, PayloadName, Problems, RegistryLogin, Stack, StackId,
+        Id, IdSource, Name, NetworkId, PayloadKind, PayloadName, Problems, RegistryLogin, Stack,
         StackService, StackSpec,
     },
     wire::{
@@ -46,12 +49,19 @@ impl ControlService {
             spec,
             prune,
             dry_run,
+            ttl_ms,
             contents,
             implicit_volumes,
             external_volumes,
             registry_logins,
             project_paths,
+            release,
         } = request.into_inner();
+        let is_ordered = release.is_some();
+        let wire::ReleaseOptions { message, commit, rollback_on_failure, cancel_running } =
+            release.unwrap_or_default();
+        let origin = self.origin(commit, message)?;
+        let options = Options { is_ordered, prune, rollback_on_failure, cancel_running };
         let logins =
             registry_logins.into_iter().filter_map(|(name, login)| Some((name.parse().ok()?, login.into())));
         let logins: BTreeMap<Name, RegistryLogin> = logins.collect();
@@ -85,30 +95,39 @@ impl ControlService {
             let names: Vec<Name> = spec.services.iter().map(|one| one.spec.name.clone()).collect();
             let images = spec.services.iter().map(|one| requested_image(&one.spec, &logins)).collect();
             let name = spec.name.clone();
-            let applied = stack::apply(&state, spec, contents, prune, &ids, self.clock.now());
-            let mut applied = applied.map_err(of_refusals)?;
+            if rollback_on_failure {
+                releases::require_support(&state)?;
+            }
+            let deployment =
+                Deployment { spec, contents, logins: logins.clone(), origin: origin.clone(), options };
+            let started = deploy(&state, deployment, &ids, self.clock.now()).map_err(of_refusals)?;
+            let Started { whole: applied, mut transaction, release } = started;
+            if let Some(stack) = applied.state.stack(applied.stack) {
+                let (deployment, now) = (&mut transaction, self.clock.now());
+                stacks::ttl::renew(&state, stack, deployment, ttl_ms, &external_volumes, now)
+                    .map_err(|error| Status::failed_precondition(error.to_string()))?;
+            }
             let paths = project_paths.iter().map(|(path, it)| {
                 (path.clone(), ProjectPath { source: it.source.clone(), is_file: it.is_file })
             });
             let recorded = project_paths::record(&applied.state, &name, paths.collect());
-            applied
-                .transaction
+            transaction
                 .changes
                 .extend(recorded.map_err(|error| Status::invalid_argument(error.to_string()))?);
-            applied.transaction.changes.extend(declared.changes);
-            registry_login::give(&state, &mut applied.transaction, &logins);
+            transaction.changes.extend(declared.changes);
             self.check_route_secrets(&state, &applied.transaction)?;
             let changes = applied.changes.iter().map(wire_change).collect();
+            // Proposing authorizes only the first batch, and a step must not run for a release that is denied later.
+            if let Some(author) = self.store.author() {
+                author.sign(&state, vec![applied.transaction.clone()]).map_err(of_propose)?;
+            }
             if dry_run {
-                if let Some(author) = self.store.author() {
-                    author.sign(&state, vec![applied.transaction]).map_err(of_propose)?;
-                }
                 let changes = self.foreseen(&applied.state, changes).await?;
-                return answer(&applied.state, applied.stack, &names, changes, unprobed.unwrap_or_default());
+                return answer(&applied.state, &applied, None, &names, changes, unprobed.unwrap_or_default());
             }
             self.admit_images(images).await?;
-            if !applied.transaction.changes.is_empty() {
-                match self.store.propose(applied.transaction).await {
+            if !transaction.changes.is_empty() {
+                match self.store.propose(transaction).await {
                     Ok(_) => info!(stack = %applied.stack, "stack changed"),
                     // Something came first at the same moment: looked at again, it is named.
                     Err(ProposeError::Refused(refusal)) if came_first(&refusal) => continue,
@@ -117,7 +136,8 @@ impl ControlService {
             }
             return answer(
                 &self.store.snapshot(),
-                applied.stack,
+                &applied,
+                release,
                 &names,
                 changes,
                 unprobed.unwrap_or_default(),
@@ -210,7 +230,7 @@ impl ControlService {
 }
 
 /// Whether looking again will show what is in the way, if anything.
-fn came_first(refusal: &Refusal) -> bool {
+pub(super) fn came_first(refusal: &Refusal) -> bool {
     matches!(
         refusal,
         Refusal::Stale { .. }
@@ -243,6 +263,7 @@ fn checked(
     for service in wanted.services.iter_mut().filter_map(|service| service.spec.as_mut()) {
         let present = service.name.parse::<Name>().ok().and_then(|name| state.service_named(&name));
         service.resolve_routes(present.map(|present| &*present.spec));
+        manager_core::requests::default_order::resolve(state, present.map(|it| &*it.spec), service);
         let mut found = Problems::default();
         addresses::find_networks_or(state, &to_be_made, service, &mut found);
         stack_payloads::find(state, payloads, service, &mut found);
@@ -252,11 +273,11 @@ fn checked(
 }
 
 /// Returns the status for conflicts with the cluster's state.
-fn of_refusals(problems: Problems) -> Status {
+pub(super) fn of_refusals(problems: Problems) -> Status {
     error_detail::status(Code::FailedPrecondition, problems)
 }
 
-fn wire_change(change: &StackChange) -> wire::StackChange {
+pub(super) fn wire_change(change: &StackChange) -> wire::StackChange {
     let action = match change.action {
         Action::None => WireAction::None,
         Action::Create => WireAction::Create,
@@ -292,19 +313,23 @@ fn wire_change(change: &StackChange) -> wire::StackChange {
     }
 }
 
-fn answer(
+pub(super) fn answer(
     state: &State,
-    id: StackId,
+    whole: &Applied,
+    release: Option<u64>,
     names: &[Name],
     changes: Vec<wire::StackChange>,
     unprobed: Vec<String>,
 ) -> Result<ApplyStackResponse, Status> {
-    let stack =
-        state.stack(id).ok_or_else(|| Status::not_found("the stack was removed during the request"))?;
+    let stack = state
+        .stack(whole.stack)
+        .ok_or_else(|| Status::not_found("the stack was removed during the request"))?;
     let found = names.iter().filter_map(|name| state.service_named(name));
+    let release = state.releases(stack.id).iter().find(|it| Some(it.number) == release);
     Ok(ApplyStackResponse {
+        release: release.map(|release| releases::view(state, release)),
         stack: Some(view(state, stack)),
-        warnings: [unprobed, manager_core::volumes::warnings(state, names)].concat(),
+        warnings: [unprobed, manager_core::volumes::warnings(&whole.state, names)].concat(),
         changes,
         services: found.map(|service| services::view(state, service)).collect(),
     })

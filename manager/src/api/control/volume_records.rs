@@ -5,13 +5,13 @@ use crate::rpc::status::of_propose;
 use manager_core::{
     authz::note_volumes,
     requests::find,
-    volumes::{has_data, host_paths, unprobed_warnings},
+    volumes::{has_data, host_paths, unprobed_warnings, warnings},
 };
 use proto::{
-    model::{ServiceSpec, UserRole},
+    model::{ServiceId, ServiceSpec, UserRole},
     wire,
 };
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, slice};
 use tonic::Status;
 
 impl ControlService {
@@ -37,21 +37,29 @@ impl ControlService {
         &self,
         service: &str,
         spec: Option<&wire::ServiceSpec>,
-    ) -> Result<(), Status> {
+    ) -> Result<Option<Vec<String>>, Status> {
         let container = spec.and_then(|spec| spec.task.as_ref()?.container.as_ref());
         if container.is_none_or(|container| container.mounts.is_empty()) {
-            return Ok(());
+            return Ok(None);
         }
         let state = self.recent_state().await?;
-        let Ok(old) = find::service(&state, service).map(|service| &*service.spec) else { return Ok(()) };
-        let Ok(mut new) = checked(&state, spec.cloned(), Some(old)) else { return Ok(()) };
+        let Ok(old) = find::service(&state, service).map(|service| &*service.spec) else { return Ok(None) };
+        let Ok(mut new) = checked(&state, spec.cloned(), Some(old)) else { return Ok(None) };
         note_volumes(&mut new, Some(old), self.person());
         // A template makes a source depend on the labels or the slots.
         let is_templated =
             container.is_some_and(|it| it.mounts.iter().any(|mount| mount.source.contains("{{")));
         if is_templated || new.task.container.mounts != old.task.container.mounts {
-            self.refresh_volumes(vec![&new]).await?;
+            return self.refresh_volumes(vec![&new]).await;
         }
-        Ok(())
+        Ok(None)
+    }
+
+    /// Returns the warnings of a refresh, followed by those about a service's data.
+    pub(super) fn placement_warnings(&self, id: ServiceId, unprobed: Option<Vec<String>>) -> Vec<String> {
+        let state = self.store.latest();
+        let service = state.service(id).filter(|service| has_data(&service.spec));
+        let own = service.map(|service| warnings(&state, slice::from_ref(&service.spec.name)));
+        [unprobed.unwrap_or_default(), own.unwrap_or_default()].concat()
     }
 }

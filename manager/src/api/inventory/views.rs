@@ -147,7 +147,9 @@ mod tests {
             name: "eve".parse().unwrap(),
             level: UserRole::Viewer,
             stacks: ["shop"].iter().map(|stack| stack.parse().unwrap()).collect(),
+            stack_prefixes: Default::default(),
             token: TokenDigest([7; 32]),
+            expiry: None,
             created_at: Timestamp(0),
         };
         let listed = |user: Option<&User>| -> Vec<String> {

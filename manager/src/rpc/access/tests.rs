@@ -20,7 +20,9 @@ fn person(level: UserRole, stacks: &[&str]) -> User {
         name: "eve".parse().unwrap(),
         level,
         stacks: stacks.iter().map(|stack| stack.parse().unwrap()).collect(),
+        stack_prefixes: Default::default(),
         token: TokenDigest([0; 32]),
+        expiry: None,
         created_at: Timestamp(0),
     }
 }

@@ -143,11 +143,61 @@ fn people_do_from_elsewhere_what_they_may_and_it_is_written_down() -> Result<()>
     }
 
     check_routes(&cluster)?;
+    check_previews(&cluster, &manager)?;
 
     cluster.shoal(&["user", "rm", "stan"])?;
     refused(&cluster, "service ls", "unknown or revoked user")?;
     done(&cluster, "context rm --force stan")?;
     cluster.finish()
+}
+
+const PREVIEW: &str = "
+services:
+  web:
+    image: test:1
+    stop_signal: SIGKILL
+    volumes: [data:/data]
+volumes:
+  data:
+";
+
+/// Deploys a preview as a CI job does, with only a token, and lets the stack and the token expire.
+fn check_previews(cluster: &TestCluster, manager: &str) -> Result<()> {
+    let admin = |line: &str| cluster.shoal(&Vec::from_iter(line.split_whitespace()));
+    let job = |token: &str, line: &str| -> Result<String> {
+        // The first address is a closed port of the manager.
+        let hosts = format!("{}:1,{manager}", cluster.node("m1").addr());
+        let variables = [("SHOAL_HOST", hosts), ("SHOAL_TOKEN", token.to_owned())];
+        let output = run(cluster, &Vec::from_iter(line.split_whitespace()), move |command| {
+            command.envs(variables).output()
+        })?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?)
+    };
+    let fails = |token: &str, line: &str, why: &str| {
+        job(token, line).is_err_and(|error| error.to_string().contains(why))
+    };
+    let file = cluster.dir().join("preview.yaml");
+    std::fs::write(&file, PREVIEW)?;
+    let deploy = format!("stack deploy -q --resolve-image never -c {}", file.display());
+
+    let token = admin("user create -q --role operator --stack shop-pr-* --expires 90d ci")?;
+    ensure!(fails(&token, &format!("{deploy} shop"), "stack shop is outside your stacks"));
+    refused(cluster, &format!("{deploy} --ttl 1h shop"), "stack shop is permanent")?;
+    job(&token, &format!("{deploy} --ttl 72h shop-pr-12"))?;
+    ensure!(job(&token, "stack ls")?.contains("expires in"));
+    ensure!(job(&token, "volume ls")?.contains("shop-pr-12_data"));
+    job(&token, &format!("{deploy} --detach --ttl 2s shop-pr-12"))?;
+    cluster.wait_until("the preview is removed", SOON, || Ok(job(&token, "stack ls -q")?.is_empty()))?;
+    ensure!(!admin("volume ls --cluster")?.contains("shop-pr-12_data"));
+
+    done(cluster, &format!("context create --host {manager} --token {token} ci"))?;
+    let rotated = admin("user token --rotate ci")?;
+    job(&rotated, "stack ls")?;
+    ensure!(fails(&token, "stack ls", "revoked"));
+    refused(cluster, "-c ci stack ls", "revoked")?;
+    let brief = admin("user token --rotate --expires 1ms ci")?;
+    cluster.wait_until("the token expires", SOON, || Ok(fails(&brief, "stack ls", "token has expired")))
 }
 
 /// Checks the ownership of hosts. The current context is stan's, whose only stack is `shop`; otto operates the whole cluster.
@@ -208,8 +258,12 @@ fn what_a_user_follows_ends_when_they_are_removed() -> Result<()> {
         &["-c", "otto", "exec", "other", "sh", "-c", "echo begun; sleep 1000"],
     ];
     let followed = followed.map(|args| follow(&cluster, args));
+    let token = user_token(&cluster, "vera", "viewer", &[])?;
+    done(&cluster, &format!("context create --host {manager} --token {token} vera"))?;
+    let rotated = follow(&cluster, &["-c", "vera", "events", "--since", "1h"]);
     cluster.shoal(&["user", "rm", "otto"])?;
-    for child in followed {
+    cluster.shoal(&["user", "token", "--rotate", "vera"])?;
+    for child in followed.into_iter().chain([rotated]) {
         let mut child = child?;
         cluster.wait_until("what they follow ends", SOON, || Ok(child.try_wait()?.is_some()))?;
         let mut said = String::new();

@@ -42,6 +42,9 @@ fn the_root_certificate_is_replaced_and_nobody_notices_but_those_that_are_off() 
 
     cluster.shoal(&["swarm", "ca", "--rotate", "--detach"])?;
     cluster.on(cluster.node("m1").kill())?;
+    cluster.wait_until("a context uses a manager that it was not given", SOON, || {
+        people::done(&cluster, "-c uma service ls").map(|_| true)
+    })?;
     cluster.on(cluster.node("m1").start())?;
     cluster.wait_until("all that are up have a certificate by the new root", SOON, || {
         let said = progress(&cluster)?;

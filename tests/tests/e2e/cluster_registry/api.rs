@@ -268,6 +268,7 @@ fn concurrent_large_manifests(client: Client<'_>) -> Result<()> {
     let index = format!(
         r#"{{"schemaVersion":2,"mediaType":"{INDEX}","manifests":[],"annotations":{{{annotations}}}}}"#
     );
+    let _limit = client.cluster.limit_memory(client.node, 512)?;
     let peak_mib = || client.cluster.memory_mib(client.node, "VmHWM");
     let (before, body) = (peak_mib()?, index.as_bytes());
     thread::scope(|scope| {

@@ -29,6 +29,8 @@ fn no_request_fails_through_an_update_a_restart_a_renewal_a_new_proxy_or_a_drain
             client.expect("https://shop.test/", 200, &[&format!("task={order}")])?;
         }
 
+        check_update_that_never_listens(&cluster, &client)?;
+
         client.under_load(HOST, "restart of a worker's daemon", || {
             cluster.on(cluster.node("w1").stop())?;
             cluster.on(cluster.node("w1").start())?;
@@ -64,4 +66,21 @@ fn no_request_fails_through_an_update_a_restart_a_renewal_a_new_proxy_or_a_drain
         })
     })?;
     cluster.finish()
+}
+
+/// Checks that requests wait while the only task is replaced stop-first by one that never listens, and then restored.
+fn check_update_that_never_listens(cluster: &TestCluster, client: &Client<'_>) -> Result<()> {
+    shoal(cluster, "service update -q --replicas 1 --update-order stop-first --rollback-monitor 100ms web")?;
+    let broken = "--update-progress-deadline 8s --stop-signal SIGKILL --entrypoint sleep --args 600";
+    shoal(cluster, &format!("service update -d {broken} web"))?;
+    let inspect = "service inspect --format {{.UpdateStatus.State}}:{{.UpdateStatus.Message}} web";
+    let status = loop {
+        client.expect("https://shop.test/", 200, &[])?;
+        let status = shoal(cluster, inspect)?;
+        if !status.starts_with("updating") && !status.starts_with("rollback_started") {
+            break status;
+        }
+    };
+    ensure!(status.starts_with("rollback_completed") && status.contains("listen"), "{status}");
+    shoal(cluster, "service update -q --replicas 3 --update-order start-first web").map(drop)
 }

@@ -16,5 +16,6 @@ pub mod plan;
 pub mod planner;
 pub mod remote;
 pub mod select;
+pub mod source_key;
 pub mod tree;
 pub mod tree_path;

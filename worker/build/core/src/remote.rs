@@ -1,6 +1,18 @@
 //! URLs of build contexts and of `ADD` sources.
 
-use crate::diagnostic::{quote, suggest};
+use crate::{
+    diagnostic::{quote, suggest},
+    dockerfile::parse_bool,
+};
+
+/// The build argument that keeps `.git` in a context that is a Git repository.
+pub const KEEP_GIT_DIR_ARG: &str = "BUILDKIT_CONTEXT_KEEP_GIT_DIR";
+
+/// Parses the value of [`KEEP_GIT_DIR_ARG`].
+pub fn keeps_git_dir(value: &str) -> Result<bool, String> {
+    let parsed = if value.is_empty() { Some(false) } else { parse_bool(value) };
+    parsed.ok_or_else(|| format!("invalid {KEEP_GIT_DIR_ARG} {}: use true or false", quote(value)))
+}
 
 /// Checks for a Git repository: `git://`, `ssh://`, `USER@HOST:PATH`, or an HTTP URL whose path ends with `.git`.
 pub fn is_git_url(text: &str) -> bool {
@@ -34,6 +46,13 @@ pub fn redact(url: &str) -> String {
         Some(at) => format!("{}xxxxx{}", &url[..url.len() - rest.len()], &rest[at..]),
         None => url.to_owned(),
     }
+}
+
+/// Returns the reference of `REPOSITORY[#REF[:DIRECTORY]]` if it is a full SHA-1 or SHA-256 commit ID.
+pub fn commit_of(url: &str) -> Option<&str> {
+    let reference = url.split_once('#')?.1.split(':').next()?;
+    let is_hex = reference.bytes().all(|byte| byte.is_ascii_hexdigit());
+    (is_hex && matches!(reference.len(), 40 | 64)).then_some(reference)
 }
 
 /// A Git URL whose query has been evaluated.
@@ -120,6 +139,14 @@ mod tests {
         for local in [".", "a.git", "./git@h:a", "github.com/a/b", "pkg@1.0/file", "httpd.conf"] {
             assert_eq!(kind(local), (false, false), "{local}");
         }
+    }
+
+    #[test]
+    fn only_a_full_commit_id_pins_a_repository() {
+        for commit in ["a".repeat(40), "1".repeat(64)] {
+            assert_eq!(commit_of(&format!("git://h/a#{commit}:docs")), Some(commit.as_str()));
+        }
+        assert_eq!(["git://h/a", "git://h/a#main", "git://h/a#abcdef12"].map(commit_of), [None; 3]);
     }
 
     #[test]

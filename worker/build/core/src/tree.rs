@@ -37,6 +37,8 @@ pub struct Entry {
     pub gid: u32,
     /// The modification time, in seconds since the Unix epoch.
     pub modified_at: i64,
+    /// The fraction of the modification time, in nanoseconds.
+    pub modified_nanos: u32,
     /// The extended attributes.
     pub xattrs: BTreeMap<String, Vec<u8>>,
     /// The inode of a regular file that has several hard links.
@@ -53,6 +55,7 @@ impl Entry {
             uid: 0,
             gid: 0,
             modified_at: 0,
+            modified_nanos: 0,
             xattrs: BTreeMap::new(),
             inode: None,
         }

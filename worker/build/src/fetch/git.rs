@@ -12,6 +12,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// The length of an object ID in a SHA-256 repository.
+const SHA256_DIGITS: usize = 64;
 /// The interval at which the checkout's size is measured.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest time in which the checkout's size may stay the same.
@@ -30,9 +32,20 @@ pub(super) fn check_out(request: &GitRequest, destination: &Path) -> Result<(), 
     let watched = destination.to_owned();
     thread::spawn(move || enforce_limits(watched));
     let git = |args: &[&str]| run(&checkout, "git", args);
-    git(&["init", "--quiet", "--template="])?;
-    git(&["remote", "add", "--", "origin", &request.remote])?;
-    let revision = fetch(&checkout, &request.reference)?;
+    let init = |options: &[&str]| {
+        git(&[&["init", "--quiet", "--template="][..], options].concat())?;
+        git(&["remote", "add", "--", "origin", &request.remote])
+    };
+    init(&[])?;
+    let revision = match fetch(&checkout, &request.reference) {
+        // Git fetches only between repositories with the same object format.
+        Err(_) if git(&["ls-remote", "origin"]).is_ok_and(|refs| refs.find('\t') == Some(SHA256_DIGITS)) => {
+            fs::remove_dir_all(checkout.join(".git")).map_err(unwritable)?;
+            init(&["--object-format=sha256"])?;
+            fetch(&checkout, &request.reference)?
+        }
+        fetched => fetched?,
+    };
     let object = git(&["rev-parse", "--verify", revision])?;
     let commit = git(&["rev-parse", "--verify", &format!("{revision}^{{commit}}")])?;
     if let Some(expected) = &request.checksum

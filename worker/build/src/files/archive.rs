@@ -97,6 +97,7 @@ fn convert(member: ArchiveEntry) -> Member {
         uid: member.uid,
         gid: member.gid,
         modified_at: member.modified_at,
+        modified_nanos: 0,
         xattrs: xattrs.collect(),
         inode: None,
     })

@@ -96,7 +96,7 @@ impl Copier<'_> {
             if found.keeps_root && !target.is_empty() {
                 self.writer.set_attributes(&target, root, self.mode(root))?;
             } else if !root.path.is_empty() {
-                self.writer.set_directory_time(&target, root.modified_at)?;
+                self.writer.set_directory_time(&target, root)?;
             }
             for (entry, is_implied) in found.entries.iter().zip(&found.is_implied) {
                 check_canceled(self.cancel)?;

@@ -200,6 +200,7 @@ pub(super) fn read_entry(on_disk: &Path, path: &[u8], metadata: &Metadata) -> io
         uid: metadata.uid(),
         gid: metadata.gid(),
         modified_at: metadata.mtime(),
+        modified_nanos: metadata.mtime_nsec() as u32,
         xattrs: xattrs::read(on_disk)?,
         inode: (metadata.is_file() && metadata.nlink() > 1).then(|| metadata.ino()),
     }))

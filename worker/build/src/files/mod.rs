@@ -23,7 +23,7 @@ pub(crate) use changes::changes;
 pub use copying::{Input, copy, workdir};
 pub use layered::{LayeredTree, read_file};
 pub use packing::{Packed, pack};
-pub(crate) use packing::{compress, pack_root, pack_writable_layer};
+pub(crate) use packing::{compress, pack_merged, pack_root, pack_writable_layer};
 
 use build_core::tree::Entry;
 use build_core::tree_path::display;

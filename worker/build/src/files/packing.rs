@@ -2,10 +2,10 @@
 
 use super::changes::is_runtime_mount_point;
 use super::gzip::Gzip;
-use super::layered::is_whiteout;
+use super::layered::{LayeredTree, is_whiteout};
 use super::walk::{Visited, Walk};
 use super::{FilesError, Unmap, check_canceled, failed, reserve, xattrs};
-use build_core::tree::{Entry, FileDigest, Kind};
+use build_core::tree::{Entry, FileDigest, Kind, Tree};
 use build_core::tree_path::{display, join, split};
 use nix::sys::stat::{major, minor};
 use sha2::{Digest, Sha256};
@@ -61,6 +61,29 @@ pub(crate) fn pack_writable_layer(
 /// Writes a mounted root file system as a plain tar archive.
 pub(crate) fn pack_root(root: &Path, tar: &mut dyn Write, unmap: Unmap) -> Result<(), FilesError> {
     Packer::new(Content::Root, tar, unmap, &CancellationToken::new()).write(root)
+}
+
+/// Writes the merged view of layers as a plain tar archive. Times after `max_modified_at` become that time.
+pub(crate) fn pack_merged(
+    tree: &LayeredTree,
+    tar: &mut dyn Write,
+    max_modified_at: Option<i64>,
+    cancel: &CancellationToken,
+) -> Result<(), FilesError> {
+    let mut packer = Packer::new(Content::Root, tar, &|_| {}, cancel);
+    packer.max_modified_at = max_modified_at.unwrap_or(i64::MAX);
+    let mut pending = vec![Entry::root()];
+    while let Some(entry) = pending.pop() {
+        check_canceled(cancel)?;
+        if !entry.path.is_empty() {
+            packer.add_merged(tree, &entry).map_err(failed("pack", &entry.path))?;
+        }
+        if entry.kind == Kind::Directory {
+            let children = tree.children(&entry.path).map_err(failed("list", &entry.path))?;
+            pending.extend(children.into_iter().rev());
+        }
+    }
+    packer.finish()
 }
 
 /// Writes a plain tar archive to the file `blob`, with gzip.
@@ -141,6 +164,10 @@ impl<'a> Packer<'a> {
                 walk.enter(file)?;
             }
         }
+        self.finish()
+    }
+
+    fn finish(&mut self) -> Result<(), FilesError> {
         let end = self.tar.write_all(&[0; 2 * BLOCK as usize]);
         end.and_then(|()| self.tar.flush()).map_err(failed("pack", b""))
     }
@@ -180,19 +207,39 @@ impl<'a> Packer<'a> {
         }
         self.add_header(path, &entry, None)?;
         if let Kind::File(size @ 1..) = entry.kind {
-            // A running container may truncate the file. As in GNU tar, zeros make up the size in the header.
-            let (mut content, mut left) = (file.open()?.take(size).chain(io::repeat(0)), size);
-            while left > 0 {
-                check_canceled(self.cancel).map_err(io::Error::other)?;
-                let length = left.min(self.buffer.len() as u64);
-                let chunk = &mut self.buffer[..length as usize];
-                content.read_exact(chunk)?;
-                self.tar.write_all(chunk)?;
-                left -= length;
-            }
-            self.pad(size)?;
+            self.add_content(file.open()?, size)?;
         }
         Ok(false)
+    }
+
+    fn add_content(&mut self, file: impl Read, size: u64) -> io::Result<()> {
+        // A running container may truncate the file. As in GNU tar, zeros make up the size in the header.
+        let (mut content, mut left) = (file.take(size).chain(io::repeat(0)), size);
+        while left > 0 {
+            check_canceled(self.cancel).map_err(io::Error::other)?;
+            let length = left.min(self.buffer.len() as u64);
+            let chunk = &mut self.buffer[..length as usize];
+            content.read_exact(chunk)?;
+            self.tar.write_all(chunk)?;
+            left -= length;
+        }
+        self.pad(size)
+    }
+
+    /// Adds an entry of a stack of layers.
+    fn add_merged(&mut self, tree: &LayeredTree, entry: &Entry) -> io::Result<()> {
+        if let Some(inode) = entry.inode.map(|inode| (0, inode)) {
+            if let Some(first) = self.inodes.get(&inode).cloned() {
+                return self.add_header(&entry.path, entry, Some(&first));
+            }
+            self.inodes.insert(inode, entry.path.to_vec());
+        }
+        let suffix: &[u8] = if entry.kind == Kind::Directory { b"/" } else { b"" };
+        self.add_header(&[&entry.path[..], suffix].concat(), entry, None)?;
+        match entry.kind {
+            Kind::File(size) => self.add_content(tree.open(entry)?, size),
+            _ => Ok(()),
+        }
     }
 
     fn add_marker(&mut self, name: &[u8]) -> io::Result<()> {

@@ -32,7 +32,7 @@ pub(super) struct Writer {
     /// The root and the parent of the last [`Self::locate`], and the resolved parent.
     located: Option<(Vec<u8>, Vec<u8>, Vec<u8>)>,
     /// The times of directories. They are set last, because adding an entry changes them.
-    pending_times: Vec<(Vec<u8>, i64)>,
+    pending_times: Vec<(Vec<u8>, TimeSpec)>,
     pending_bytes: usize,
 }
 
@@ -117,10 +117,11 @@ impl Writer {
     fn copy_up(&mut self, path: &[u8]) -> io::Result<()> {
         let entry = self.tree.entry(path)?.ok_or(io::ErrorKind::NotFound)?;
         let parent = self.on_disk(split(path).0);
-        let parent_time = fs::symlink_metadata(&parent)?.mtime();
+        let metadata = fs::symlink_metadata(&parent)?;
+        let parent_time = TimeSpec::new(metadata.mtime(), metadata.mtime_nsec());
         let on_disk = self.create_directory(path)?;
         apply(&on_disk, &entry, Owner { uid: entry.uid, gid: entry.gid }, entry.mode)?;
-        set_time(&on_disk, entry.modified_at)?;
+        set_time(&on_disk, time_of(&entry))?;
         set_time(&parent, parent_time)
     }
 
@@ -203,24 +204,24 @@ impl Writer {
             (self.on_disk(path), self.owner.unwrap_or(Owner { uid: entry.uid, gid: entry.gid }));
         apply(&on_disk, entry, owner, mode).map_err(failed("set the attributes of", path))?;
         if entry.kind == Kind::Directory {
-            return self.set_directory_time(path, entry.modified_at);
+            return self.set_directory_time(path, entry);
         }
-        set_time(&on_disk, entry.modified_at).map_err(failed("set the time of", path))
+        set_time(&on_disk, time_of(entry)).map_err(failed("set the time of", path))
     }
 
-    pub(super) fn set_directory_time(&mut self, path: &[u8], seconds: i64) -> Result<(), FilesError> {
-        self.pending_times.push((path.to_vec(), seconds));
-        self.pending_bytes += path.len() + size_of::<(Vec<u8>, i64)>();
+    pub(super) fn set_directory_time(&mut self, path: &[u8], entry: &Entry) -> Result<(), FilesError> {
+        self.pending_times.push((path.to_vec(), time_of(entry)));
+        self.pending_bytes += path.len() + size_of::<(Vec<u8>, TimeSpec)>();
         if self.pending_bytes > MAX_PENDING_BYTES { self.flush() } else { Ok(()) }
     }
 
     /// Sets the times of directories.
     pub(super) fn flush(&mut self) -> Result<(), FilesError> {
         self.pending_bytes = 0;
-        for (path, seconds) in std::mem::take(&mut self.pending_times) {
+        for (path, time) in std::mem::take(&mut self.pending_times) {
             // An archive may have replaced the directory or one of its parents with a link.
             if self.is_own_directory(&path)? {
-                set_time(&self.on_disk(&path), seconds).map_err(failed("set the time of", &path))?;
+                set_time(&self.on_disk(&path), time).map_err(failed("set the time of", &path))?;
             }
         }
         Ok(())
@@ -245,7 +246,10 @@ fn apply(on_disk: &Path, entry: &Entry, owner: Owner, mode: u32) -> io::Result<(
     }
 }
 
-fn set_time(on_disk: &Path, seconds: i64) -> io::Result<()> {
-    let time = TimeSpec::new(seconds, 0);
+fn time_of(entry: &Entry) -> TimeSpec {
+    TimeSpec::new(entry.modified_at, entry.modified_nanos.into())
+}
+
+fn set_time(on_disk: &Path, time: TimeSpec) -> io::Result<()> {
     Ok(utimensat(AT_FDCWD, on_disk, &time, &time, UtimensatFlags::NoFollowSymlink)?)
 }

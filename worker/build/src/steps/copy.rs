@@ -13,6 +13,7 @@ use build_core::{
     cache::Key,
     listing::Listing,
     plan::{CopyFiles, CopySource, Source},
+    remote,
     select::{Selection, select, select_exact},
     tree::{Entry, FileDigest, Tree},
 };
@@ -79,6 +80,7 @@ impl Solver<'_> {
         path: &str,
         options: Option<&CopyFiles>,
     ) -> Result<Selected, BuildError> {
+        let input_path = path;
         let (source, path, options) = (origin.clone(), path.to_owned(), options.cloned());
         let (cache, cancel) = (self.build.cache.clone(), self.build.cancel.clone());
         let (selection, fingerprint) = blocking(move || {
@@ -107,6 +109,7 @@ impl Solver<'_> {
             Origin::Layers(_) => Vec::new(),
         };
         let fingerprint = fingerprint.unwrap_or_else(|| selection.fingerprint(&digests));
+        self.record_input(&origin, input_path, fingerprint);
         Ok(Selected {
             origin,
             selection: Arc::new(selection),
@@ -144,8 +147,8 @@ impl Solver<'_> {
                     Selected { unpack: *unpack, ..self.select(Origin::Layers(snapshot), &name, None).await? }
                 }
                 CopySource::Git { url, checksum, keeps_git_dir } => {
-                    let snapshot =
-                        self.build.checkout(url, checksum.as_deref(), *keeps_git_dir, input.progress).await?;
+                    let checksum = checksum.as_deref().or(remote::commit_of(url));
+                    let snapshot = self.build.checkout(url, checksum, *keeps_git_dir, input.progress).await?;
                     self.select(Origin::Layers(snapshot), "/", Some(copy)).await?
                 }
             };
@@ -164,16 +167,30 @@ impl Solver<'_> {
         destination: &str,
         progress: &Progress,
     ) -> Result<Snapshot, BuildError> {
-        self.materialize_selected(self.select(origin, path, None).await?, destination, progress).await
+        let key = Key::new("files", &self.build.job.options.stack);
+        self.materialize_selected(key, self.select(origin, path, None).await?, destination, progress).await
     }
 
-    pub(super) async fn materialize_selected(
+    /// Returns the files of a bind mount with their current times, which incremental compilers compare with those of their output.
+    pub(super) async fn materialize_mount(
         &self,
         selected: Selected,
         destination: &str,
         progress: &Progress,
     ) -> Result<Snapshot, BuildError> {
-        let key = Key::new("files", &self.build.job.options.stack).and(destination).and(selected.fingerprint);
+        let key =
+            Key::new("mounted files", &self.build.job.options.stack).and(selected.selection.times_digest());
+        self.materialize_selected(key, selected, destination, progress).await
+    }
+
+    async fn materialize_selected(
+        &self,
+        key: Key,
+        selected: Selected,
+        destination: &str,
+        progress: &Progress,
+    ) -> Result<Snapshot, BuildError> {
+        let key = key.and(destination).and(selected.fingerprint);
         let (copy, empty) = (plain_copy(destination), Snapshot::default());
         let create = self.write(&empty, &copy, vec![selected], progress);
         let (lease, _) = self.build.layer(key, "files of a context", true, create).await?;

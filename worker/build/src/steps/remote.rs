@@ -82,8 +82,11 @@ impl Build {
     async fn fetch_context(&self, url: &str, progress: &Progress) -> Result<Snapshot, BuildError> {
         if remote::is_git_url(url) {
             let git = remote::GitUrl::parse(url).map_err(BuildError::Invalid)?;
+            let argument = self.job.options.build_args.get(remote::KEEP_GIT_DIR_ARG);
+            let default =
+                remote::keeps_git_dir(argument.map_or("", String::as_str)).map_err(BuildError::Invalid)?;
             return self
-                .checkout(&git.url, git.checksum.as_deref(), git.keeps_git_dir == Some(true), progress)
+                .checkout(&git.url, git.checksum.as_deref(), git.keeps_git_dir.unwrap_or(default), progress)
                 .await;
         }
         let (download, name) = self.download(url, None, progress).await?;

@@ -61,6 +61,9 @@ impl Solver<'_> {
     pub(super) async fn run(&self, input: StepInput<'_>, run: &Run) -> Outcome {
         let options = &self.build.job.options;
         let mut key = options.extra_hosts.iter().fold(input.key.clone().and(&options.network), Key::and);
+        if let Some(hostname) = &self.build.settings.hostname {
+            key = key.and("hostname").and(hostname);
+        }
         let (mut binds, mut seeds) = (Vec::new(), Seeds::new());
         for mount in &run.mounts {
             if let Mount::Bind { from, source, .. } = mount {
@@ -98,7 +101,7 @@ impl Solver<'_> {
                     let (snapshot, subpath) = match binds.next().expect("each bind mount has a selection") {
                         (Origin::Layers(snapshot), _) => (snapshot, source),
                         (Origin::Client(..), selected) => (
-                            self.materialize_selected(selected, "/source", input.progress).await?,
+                            self.materialize_mount(selected, "/source", input.progress).await?,
                             "/source".into(),
                         ),
                     };

@@ -178,3 +178,18 @@ async fn a_held_request_gets_503_if_no_task_starts() {
     let proxy = Proxy::with(Limits { hold: SHORT, ..Limits::default() }, update, &[]).await;
     assert_eq!(proxy.status(get("/", &[])).await, 503);
 }
+
+#[tokio::test]
+async fn a_request_waits_for_the_new_task_of_an_update_for_a_limited_time() {
+    let task = Task::start();
+    let update = || with_service(wire::EdgeService { is_updating: true, ..service() }, &task);
+    let proxy = Proxy::with(Limits { update_hold: SHORT, ..Limits::default() }, update(), &[]).await;
+    assert_eq!(proxy.status(get("/", &[])).await, 503);
+
+    let mut proxy = Proxy::with(Limits::default(), update(), &[]).await;
+    let mut connection = proxy.connect().await;
+    let pending = connection.start(post("/", text("order"))).await;
+    proxy.daemon.wait(|reports| reports.has(HOST, 0, |series| series.active == 1)).await;
+    proxy.daemon.list(vec![task.backend()]).await;
+    assert_eq!(pending.status().await, 200);
+}

@@ -1,7 +1,7 @@
 //! What a person means by a name, an id or the beginning of one.
 
 use super::digest::{Digest, ImageId};
-use super::index::Index;
+use super::index::{Index, TagOrigin};
 use super::reference::Reference;
 
 /// Is what a query means.
@@ -37,6 +37,14 @@ pub(crate) fn find(index: &Index, query: &str) -> Result<Option<Target>, Ambiguo
         if let Some((_, record)) = index.named(&name) {
             return Ok(Some(Target::Name(name, record.id)));
         }
+        // A local tag has no name with a digest, but a service can be pinned to its manifest.
+        if let Some(tag) = reference.unpinned()
+            && let Some((manifest, record)) = index.named(&tag)
+            && reference.digest() == Some(manifest)
+            && index.origin(&tag) == Some(TagOrigin::Local)
+        {
+            return Ok(Some(Target::Name(tag, record.id)));
+        }
     }
     if digits.is_empty() {
         return Ok(None);
@@ -67,6 +75,14 @@ mod tests {
             index.add(manifest, Record { id: *id, layers: vec![] }, &[name.parse().unwrap()]);
         }
         (index, ids)
+    }
+
+    #[test]
+    fn a_pinned_local_tag_matches_only_its_own_manifest() {
+        let (index, [one, ..]) = sample();
+        let pinned = |manifest: &str| find(&index, &format!("app:1@{}", Digest::of(manifest.as_bytes())));
+        assert_eq!(pinned("app:1").unwrap().unwrap().id(), one);
+        assert_eq!(pinned("other"), Ok(None));
     }
 
     #[test]

@@ -6,6 +6,7 @@ pub mod holds;
 pub mod image;
 mod reclaiming;
 pub mod refreshing;
+mod remote_lookup;
 pub mod removing;
 pub mod saving;
 pub mod sharing;
@@ -22,6 +23,7 @@ use self::core::Core;
 use self::holds::{HeldImage, Hold};
 use self::image::{DiskUsage, Image, ImageDetails, ImageSummary};
 use self::refreshing::TagChecks;
+use self::remote_lookup::LookupCache;
 use self::removing::{Pruned, RemoveError, Removed};
 use self::saving::SaveError;
 use crate::disk::blobs::BlobError;
@@ -114,6 +116,7 @@ pub struct ImageStore {
     core: Arc<Core>,
     flights: Arc<Flights>,
     tag_checks: Arc<TagChecks>,
+    lookups: Arc<LookupCache>,
 }
 
 impl ImageStore {
@@ -126,7 +129,12 @@ impl ImageStore {
     pub async fn open_with(root: &Path, limits: Limits) -> Result<Self, StoreError> {
         let root = root.to_owned();
         let core = blocking(move || Core::open(&root, limits)).await?;
-        Ok(Self { core: Arc::new(core), flights: Arc::default(), tag_checks: Arc::default() })
+        Ok(Self {
+            core: Arc::new(core),
+            flights: Arc::default(),
+            tag_checks: Arc::default(),
+            lookups: Arc::default(),
+        })
     }
 
     /// Loads the images of a docker-archive or OCI layout tar, plain or compressed by gzip or zstd.

@@ -136,6 +136,11 @@ pub(super) fn exec(program: &Path, errno: Errno) -> StartFailure {
         (Errno::ENOEXEC, _) => {
             format!("exec format error: {shown} is neither a binary nor a script that starts with #!")
         }
+        (Errno::ENOENT, Head::Script(interpreter)) if interpreter.ends_with('\r') => {
+            format!(
+                "script {shown} has Windows line endings (CRLF): convert it, or the Dockerfile that contains it, to LF"
+            )
+        }
         (Errno::ENOENT, Head::Script(interpreter)) => {
             format!("the image has no {interpreter}, the interpreter in the #! line of script {shown}")
         }
@@ -171,7 +176,9 @@ fn parse_head(bytes: &[u8]) -> Head {
     match bytes {
         [b'#', b'!', rest @ ..] => {
             let line = String::from_utf8_lossy(rest.split(|&byte| byte == b'\n').next().unwrap_or_default());
-            Head::Script(line.split_whitespace().next().unwrap_or("interpreter").to_owned())
+            // The kernel takes a carriage return as part of the name.
+            let interpreter = line.split([' ', '\t']).find(|word| !word.is_empty());
+            Head::Script(interpreter.unwrap_or("interpreter").to_owned())
         }
         // e_machine lies at 18, in the file's own byte order, which byte 5 tells.
         [0x7f, b'E', b'L', b'F', _, order, ..] if bytes.len() >= 20 => {
@@ -236,6 +243,8 @@ mod tests {
         fs::write(&script, "#!/usr/bin/python3 -u\n").unwrap();
         let failure = exec(&script, Errno::ENOENT);
         assert!(failure.is_missing && failure.reason.starts_with("the image has no /usr/bin/python3"));
+        fs::write(&script, "#!/bin/sh\r\necho\r\n").unwrap();
+        assert!(exec(&script, Errno::ENOENT).reason.contains("line endings (CRLF)"));
         fs::write(&script, "echo\n").unwrap();
         assert!(exec(&script, Errno::ENOEXEC).reason.contains("neither a binary nor a script"));
     }

@@ -11,10 +11,10 @@ use futures::{FutureExt, StreamExt, future::OptionFuture, stream::FuturesUnorder
 use jiff::Timestamp;
 use peer::Peer;
 use proto::{
-    model::{ProbeKind, ProbeRole, Task, TaskId, TaskState},
+    model::{ProbeKind, ProbeRole, ServiceSpec, Task, TaskId, TaskState},
     wire,
 };
-use std::{sync::Arc, time::Duration};
+use std::{num::NonZeroU16, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep_until},
@@ -31,6 +31,7 @@ struct Subject {
     node: Arc<Node>,
     task: TaskId,
     peer: Peer,
+    spec: Arc<ServiceSpec>,
 }
 
 /// One execution of a probe.
@@ -65,7 +66,7 @@ pub(super) async fn run(
         }
         _ => Health::new(plan, Duration::ZERO),
     };
-    let subject = Subject { peer: Peer::of(&node, task.id), node, task: task.id };
+    let subject = Subject { peer: Peer::of(&node, task.id), node, task: task.id, spec: task.spec.clone() };
     let mut asked = FuturesUnordered::new();
     loop {
         asked.extend(health.due(begun.elapsed()).into_iter().map(|(role, check)| ask(&subject, role, check)));
@@ -118,7 +119,10 @@ async fn attempt(subject: &Subject, Check { kind, timeout, .. }: Check) -> Attem
         ProbeKind::Tcp { port } => {
             async move { peer.connect(port).await.map(|_| "connected".to_owned()) }.boxed()
         }
-        ProbeKind::Http { port, path, tls } => async move { http::get(peer, port, &path, tls).await }.boxed(),
+        ProbeKind::Http { port, path, tls } => {
+            let host = route_host(&subject.spec, port);
+            async move { http::get(peer, port, &path, tls, host).await }.boxed()
+        }
         ProbeKind::Grpc { port, service } => peer::grpc_check(peer, port, service).boxed(),
         ProbeKind::Image | ProbeKind::Disabled => {
             return Attempt::of(Err("there is nothing to probe".to_owned()));
@@ -126,4 +130,10 @@ async fn attempt(subject: &Subject, Check { kind, timeout, .. }: Check) -> Attem
     };
     let outcome = tokio::time::timeout(timeout, request).await;
     Attempt::of(outcome.unwrap_or_else(|_| Err(format!("timed out after {timeout:?}"))))
+}
+
+/// Returns the host of the first route to a port, skipping wildcards.
+fn route_host(spec: &ServiceSpec, port: NonZeroU16) -> Option<&str> {
+    let route = spec.routes.iter().find(|route| route.port() == Some(port) && !route.host.is_wildcard())?;
+    Some(route.host.as_str())
 }

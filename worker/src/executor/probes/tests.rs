@@ -19,14 +19,18 @@ async fn listener() -> (TcpListener, NonZeroU16) {
     (listener, NonZeroU16::new(port).unwrap())
 }
 
-/// Answers one request with a status, or with the path that was asked for if that is none.
+/// Responds to one request with the status in its host, as in `200.test`, or else in its path.
 async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
     let mut request = vec![0; 1000];
     let length = stream.read(&mut request).await.unwrap();
     let request = String::from_utf8_lossy(&request[..length]).into_owned();
     let path = request.split(' ').nth(1).unwrap_or_default();
-    assert!(request.starts_with("GET /") && request.contains("\r\nhost: localhost:"), "{request}");
-    let status = path.trim_start_matches('/');
+    assert!(request.starts_with("GET /"), "{request}");
+    let host = request.lines().find_map(|line| line.strip_prefix("host: ")).unwrap();
+    let status = host.strip_suffix(".test").unwrap_or_else(|| {
+        assert!(host.starts_with("localhost:"), "{request}");
+        path.trim_start_matches('/')
+    });
     let answer = format!("HTTP/1.1 {status} Word\r\ncontent-length: 0\r\n\r\n");
     stream.write_all(answer.as_bytes()).await.unwrap();
 }
@@ -42,14 +46,19 @@ async fn pages_and_redirections_are_good_and_errors_are_not() {
     let peer = Peer::on_loopback();
     for (path, is_good) in [("/200", true), ("/204", true), ("/302", true), ("/404", false), ("/503", false)]
     {
-        let told = http::get(&peer, port, path, false).await;
+        let told = http::get(&peer, port, path, false, None).await;
         assert_eq!(told.is_ok(), is_good, "{path}: {told:?}");
     }
     assert_eq!(
-        http::get(&peer, port, "/500", false).await.unwrap_err(),
+        http::get(&peer, port, "/500", false, None).await.unwrap_err(),
         "HTTP status 500 Internal Server Error"
     );
-    let tls = http::get(&peer, port, "/200", true).await;
+    for (host, path, is_good) in
+        [("200.test", "/400", true), ("404.test", "/200", true), ("500.test", "/200", false)]
+    {
+        assert_eq!(http::get(&peer, port, path, false, Some(host)).await.is_ok(), is_good, "{host}");
+    }
+    let tls = http::get(&peer, port, "/200", true, None).await;
     assert!(tls.is_err(), "it speaks no TLS: {tls:?}");
 }
 
@@ -66,7 +75,7 @@ async fn a_certificate_of_anybodys_will_do() {
         let (stream, _) = listener.accept().await.unwrap();
         answer(TlsAcceptor::from(Arc::new(config)).accept(stream).await.unwrap()).await;
     });
-    assert_eq!(http::get(&Peer::on_loopback(), port, "/200", true).await, Ok("200 OK".to_owned()));
+    assert_eq!(http::get(&Peer::on_loopback(), port, "/200", true, None).await, Ok("200 OK".to_owned()));
 }
 
 #[tokio::test]

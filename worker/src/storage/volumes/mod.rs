@@ -9,6 +9,7 @@
 //! <data>/volumes/<name>/.importing     an incomplete import; becomes `_data`
 //! <data>/volumes/<name>/.project       the versions of the project files that it was filled from
 //! <data>/volumes/<name>/.removing      its content on the way out; with a `volume.json` somebody may need it yet
+//! <data>/volumes/<name>/.removed       present from its removal until a service task mounts the name again
 //! <data>/volumes/<name>/.standalone    present until a service task mounts the volume
 //! <data>/task-volumes/<task>/<n>/_data an anonymous volume of a service task, removed with the task
 //! ```
@@ -25,6 +26,7 @@ mod local;
 mod named;
 mod project_files;
 mod record;
+mod removal_mark;
 mod report;
 mod shared;
 mod standalone_mark;
@@ -242,7 +244,7 @@ impl Volumes {
         }
         if consumer == Consumer::ServiceTask {
             let failed = |source| VolumeError::Make { name: name.into(), path: dir.clone(), source };
-            standalone_mark::clear(&dir).map_err(failed)?;
+            standalone_mark::clear(&dir).and_then(|()| removal_mark::clear(&dir)).map_err(failed)?;
         }
         if volume.plugin.is_none() && !options.no_copy {
             fill_existing((&dir, name), &volume, options.subpath.as_deref(), origin)?;

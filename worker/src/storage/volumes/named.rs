@@ -1,7 +1,7 @@
 //! The named volumes of a node, as people see, make and remove them.
 
 use super::{
-    DATA, Origin, REMOVING, Volumes, import_mark::ImportMark, locked, put_back, record::Record,
+    DATA, Origin, REMOVING, Volumes, import_mark::ImportMark, locked, put_back, record::Record, removal_mark,
     remove_copies, standalone_mark,
 };
 use crate::OwnEvents;
@@ -230,6 +230,8 @@ impl NamedVolumes {
         remove_copies(&folder)
             .and_then(|()| ImportMark::remove(&folder))
             .map_err(failed("remove", &folder))?;
+        // A full disk must not prevent the removal. Without the mark, a bound task needs `service leave-data`.
+        let _ = removal_mark::set(&folder);
         // The directory stays with its lock, on which a task may be waiting. The names of anonymous volumes are not
         // reused, so theirs would accumulate.
         let rest = if record.labels.contains_key(ANONYMOUS_LABEL) { &folder } else { &removing };

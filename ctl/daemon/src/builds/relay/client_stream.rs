@@ -29,12 +29,13 @@ pub(super) struct RelayedResponses {
 }
 
 impl RelayedResponses {
-    /// Forwards an event or a query. The builder may not ask for registry credentials.
+    /// Forwards an event, a query or exported files. The builder may not ask for registry credentials.
     pub(super) async fn forward(&self, response: build_response::Kind) -> Result<(), Status> {
         match &response {
             build_response::Kind::Event(event) => {
                 self.last_step.fetch_max(event.step, Ordering::Relaxed);
             }
+            build_response::Kind::Files(_) => {}
             build_response::Kind::Query(query)
                 if query.id & MANAGER_QUERY == 0
                     && !matches!(query.kind, Some(build_query::Kind::GetCredentials(_))) => {}

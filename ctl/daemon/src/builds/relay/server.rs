@@ -115,7 +115,12 @@ async fn build(
     let built = builder.build(job).await?;
     let (image_id, name) = (built.id.to_string(), relayed_name(built.manifest));
     store.tag(&image_id, &name).await.map_err(|error| of_store(&error))?;
-    Ok(wire::BuildResult { image_id, digest: built.manifest.to_string(), ..Default::default() })
+    Ok(wire::BuildResult {
+        image_id,
+        digest: built.manifest.to_string(),
+        source_digest: built.source_key,
+        ..Default::default()
+    })
 }
 
 /// Handles the manager's messages. The end of its stream cancels the build.

@@ -385,6 +385,8 @@ impl Packet {
     pub const REQUEST: i32 = 1;
     /// Carries a chunk of a file, or ends the file if it is empty.
     pub const DATA: i32 = 2;
+    /// Ends the transfer. The receiver sends it first, and the sender confirms it.
+    pub const FINISH: i32 = 3;
     /// Carries an error message.
     pub const ERROR: i32 = 4;
 }

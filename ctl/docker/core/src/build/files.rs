@@ -47,10 +47,37 @@ pub fn build_file(stat: Stat) -> Option<BuildFile> {
         mode: kind | special | (stat.mode & 0o777),
         size_bytes: if kind == REGULAR { u64::try_from(stat.size).unwrap_or(0) } else { 0 },
         modified_at: stat.modified_at_ns.div_euclid(SECOND_NS),
+        modified_nanos: stat.modified_at_ns.rem_euclid(SECOND_NS) as u32,
         link_target: if kind == SYMLINK { stat.link_target } else { Vec::new() },
         xattrs: xattrs.collect(),
         is_unreadable: false,
     })
+}
+
+/// Converts files to the listing for a client, which requires each directory to be followed directly by its content.
+pub fn listing(mut files: Vec<BuildFile>) -> Vec<Stat> {
+    let is_separator = |byte: &u8| *byte == b'/';
+    files.sort_by(|a, b| a.path.split(is_separator).cmp(b.path.split(is_separator)));
+    files.into_iter().map(to_stat).collect()
+}
+
+fn to_stat(file: BuildFile) -> Stat {
+    let kind = match file.mode & TYPE_MASK {
+        DIRECTORY => GO_DIRECTORY,
+        SYMLINK => GO_SYMLINK,
+        FIFO => GO_FIFO,
+        _ => 0,
+    };
+    let special: u32 =
+        GO_PERMISSIONS.iter().filter(|(_, unix)| file.mode & unix != 0).map(|(go, _)| go).sum();
+    Stat {
+        path: file.path,
+        mode: kind | special | (file.mode & 0o777),
+        size: file.size_bytes as i64,
+        modified_at_ns: file.modified_at.saturating_mul(SECOND_NS).saturating_add(file.modified_nanos.into()),
+        link_target: file.link_target,
+        xattrs: file.xattrs.into_iter().collect(),
+    }
 }
 
 /// Whether a file is a directory.
@@ -188,6 +215,16 @@ mod tests {
         assert_eq!(converted(GO_DIRECTORY | (1 << 20) | 0o777), Some((0o041_777, 0, 0)));
         assert_eq!(converted(GO_SYMLINK | 0o777), Some((0o120_777, 0, 1)));
         assert_eq!(converted((1 << 26) | 0o600), None);
+    }
+
+    #[test]
+    fn a_listing_has_go_modes_in_depth_first_order() {
+        let expected = [
+            Stat { size: 0, ..stat("a", GO_DIRECTORY | 0o755, "") },
+            Stat { modified_at_ns: SECOND_NS + 7, ..stat("a/b", (1 << 23) | 0o755, "") },
+            Stat { size: 0, ..stat("a.txt", GO_SYMLINK | 0o777, "a/b") },
+        ];
+        assert_eq!(listing(expected.iter().rev().cloned().filter_map(build_file).collect()), expected);
     }
 
     #[test]

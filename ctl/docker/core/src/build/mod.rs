@@ -40,6 +40,17 @@ pub struct BuildSpec {
     pub warnings: Vec<String>,
     /// Whether to check the Dockerfile instead of building it.
     pub is_check: bool,
+    /// The outputs that the session receives, by their index among all outputs.
+    pub outputs: BTreeMap<usize, FileOutput>,
+}
+
+/// The form in which a client receives the files of the target stage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FileOutput {
+    /// `type=local`.
+    Directory,
+    /// `type=tar`.
+    Tar,
 }
 
 /// The location of a build's main context.
@@ -66,11 +77,22 @@ pub struct Directory {
 }
 
 impl BuildSpec {
-    /// Applies an output. Only an image in the node's store is supported.
-    fn export(&mut self, kind: &str, attributes: &BTreeMap<String, String>) -> Result<(), SpecError> {
-        if kind != "moby" {
+    /// Applies an output: an image in the node's store, or files for the session.
+    fn export(
+        &mut self,
+        index: usize,
+        kind: &str,
+        attributes: &BTreeMap<String, String>,
+    ) -> Result<(), SpecError> {
+        if matches!(kind, "local" | "tar") {
+            if self.session.is_none() {
+                return Err(SpecError(format!("output type {kind:?} needs a BuildKit session: use buildx")));
+            }
+            self.outputs.insert(index, if kind == "tar" { FileOutput::Tar } else { FileOutput::Directory });
+            self.options.export_files = true;
+        } else if kind != "moby" {
             return Err(SpecError(format!(
-                "output type {kind:?} is not supported by Shoal: build an image without --output, then use `docker save` or `docker cp`"
+                "output type {kind:?} is not supported by Shoal: use local or tar, or build an image and use `docker save`"
             )));
         }
         for (key, value) in attributes {

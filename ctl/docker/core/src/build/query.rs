@@ -66,10 +66,10 @@ pub fn read(query: &Query) -> Result<(BuildSpec, ProgressFormat), SpecError> {
         }
         (Some(url), _) => spec.set_remote(url)?,
     }
-    for output in json::<Vec<Output>>(query, "outputs")? {
+    for (index, output) in json::<Vec<Output>>(query, "outputs")?.into_iter().enumerate() {
         let attributes = output.attrs.unwrap_or_default();
         spec.options.push |= attributes.get("push").is_some_and(|push| push == "true");
-        spec.export(if output.r#type == "image" { "moby" } else { &output.r#type }, &attributes)?;
+        spec.export(index, if output.r#type == "image" { "moby" } else { &output.r#type }, &attributes)?;
     }
     if !json::<Vec<String>>(query, "cachefrom")?.is_empty() {
         spec.warnings.push(CACHE_IMPORT.into());

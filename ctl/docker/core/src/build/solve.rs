@@ -117,12 +117,12 @@ fn needs_buildkit(feature: &str) -> SpecError {
 }
 
 fn read_outputs(spec: &mut BuildSpec, solve: &SolveRequest) -> Result<(), SpecError> {
-    for exporter in &solve.exporters {
-        spec.export(&exporter.kind, &exporter.attributes)?;
+    for (index, exporter) in solve.exporters.iter().enumerate() {
+        spec.export(index, &exporter.kind, &exporter.attributes)?;
     }
     // Newer clients repeat the first exporter in these fields.
     if solve.exporters.is_empty() && !solve.exporter.is_empty() {
-        spec.export(&solve.exporter, &solve.exporter_attributes)?;
+        spec.export(0, &solve.exporter, &solve.exporter_attributes)?;
     }
     let Some(cache) = &solve.cache else { return Ok(()) };
     if !cache.imports.is_empty() {
@@ -351,8 +351,8 @@ mod tests {
         assert!(read(&plain, &gateway("docker.io/docker/dockerfile:1")).is_ok());
         let definition = Some(Definition { operations: vec![vec![1]], ..Default::default() });
         assert!(error(&plain, &GatewaySolveRequest { definition, ..Default::default() }).starts_with("LLB"));
-        let local = SolveRequest { exporters: typed("local", &[]), ..Default::default() };
-        assert!(error(&local, &dockerfile(&[])).starts_with("output type \"local\""));
+        let oci = SolveRequest { exporters: typed("oci", &[]), ..Default::default() };
+        assert!(error(&oci, &dockerfile(&[])).starts_with("output type \"oci\""));
 
         let caching = |kind: &str| SolveRequest {
             cache: Some(CacheOptions { exports: typed(kind, &[]), imports: typed("registry", &[]) }),

@@ -170,6 +170,7 @@ impl UpdateConfig {
             canary: self.canary,
             canary_weight: self.canary_weight,
             max_error_rise: self.max_error_rise,
+            order_is_default: false,
         }
     }
 }

@@ -7,7 +7,7 @@ mod convert;
 #[cfg(test)]
 mod tests;
 
-use super::{deploy, diff, images, left_over, project::Read};
+use super::{deploy, diff, images, left_over, project::Read, release};
 use crate::{
     client::Client, commands::cluster_support, error::CliError, output::stack_changes,
     parse::choice::ResolveImage,
@@ -53,7 +53,8 @@ async fn run(channel: Channel, stack: PastedStack, dry_run: bool) -> Result<Stac
         let _permit = permit;
         let applied = async {
             let (read, request) = convert::convert(&stack)?;
-            apply(&client, &read, ApplyStackRequest { dry_run, ..request }).await
+            apply(&client, &read, ApplyStackRequest { dry_run, release: Some(Default::default()), ..request })
+                .await
         };
         runtime.block_on(async {
             let outcome = tokio::select! {
@@ -97,7 +98,7 @@ async fn apply(
             .map_err(|status| read.rejection(status))?
             .into_inner();
         let text = stack_changes::done(&applied.changes).join("\n");
-        (applied, text)
+        (release::with_new_specs(applied), text)
     };
     for notice in deploy::notices(&applied, &pinned) {
         warnings.push(

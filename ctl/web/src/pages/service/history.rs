@@ -7,7 +7,7 @@ use crate::{
     ui::{self, Context, Tone, status},
 };
 use maud::{Markup, html};
-use proto::wire::{RolloutState, Service, ServiceHistoryRequest, ServiceRevision};
+use proto::wire::{Service, ServiceHistoryRequest, ServiceRevision};
 use tonic::Status;
 
 pub async fn load(api: &Api, cx: &Context, service: &Service) -> Result<Markup, Status> {
@@ -26,7 +26,7 @@ fn view(cx: &Context, service: &Service, revisions: &[ServiceRevision]) -> Marku
             article.card.revision id={ "revision-" (revision.number) } {
                 header {
                     h2 { "Revision " (revision.number) }
-                    @if let Some(rollout) = &revision.rollout { (outcome(rollout.state(), index == 0)) }
+                    (outcome(revision, &revisions[..index]))
                     (ui::code(image(revision.spec.as_ref())))
                     (cx.time(revision.since))
                     @if index == 0 {
@@ -43,10 +43,16 @@ fn view(cx: &Context, service: &Service, revisions: &[ServiceRevision]) -> Marku
     }
 }
 
-/// Renders the state of a revision's rollout. One that was replaced before it finished keeps its last state.
-fn outcome(state: RolloutState, is_current: bool) -> Markup {
-    let health = status::rollout(state);
-    if is_current || health.0 >= Tone::Good { health.badge() } else { Tone::Neutral.badge("Superseded") }
+/// Renders the fate of a revision: undone, replaced, or still rolling out. A finished rollout does not prove it good.
+fn outcome(revision: &ServiceRevision, newer: &[ServiceRevision]) -> Markup {
+    if newer.iter().any(|it| (1..revision.number).contains(&it.restores)) {
+        return Tone::Warning.badge("Rolled back");
+    }
+    if !newer.is_empty() {
+        return Tone::Neutral.badge("Superseded");
+    }
+    let health = revision.rollout.as_ref().map(|rollout| status::rollout(rollout.state()));
+    health.filter(|health| health.0 < Tone::Good).map(status::Health::badge).unwrap_or_default()
 }
 
 fn changes(cx: &Context, before: &ServiceRevision, after: &ServiceRevision) -> Markup {
@@ -69,6 +75,17 @@ mod tests {
     use proto::wire::Level;
 
     #[test]
+    fn the_undone_revision_is_marked_as_rolled_back() {
+        let revisions = [(3, 1), (2, 0), (1, 0)].map(|(number, restores)| ServiceRevision {
+            number,
+            restores,
+            ..Default::default()
+        });
+        let labels = [0_usize, 1, 2].map(|index| text(outcome(&revisions[index], &revisions[..index])));
+        assert_eq!(labels, ["", "Rolled back", "Superseded"]);
+    }
+
+    #[test]
     fn a_rollback_carries_the_revision_shown() {
         let revisions = [2, 1].map(|number| ServiceRevision { number, ..Default::default() });
         let web = Service { revision: 2, ..service("web") };
@@ -84,7 +101,7 @@ mod tests {
         });
         assert_eq!(
             text(view(&context(Level::Operator, ""), &service("web"), &revisions)),
-            "Revision 2 now Current Changes from revision 1 ~ old to new Revision 1 now Roll back"
+            "Revision 2 now Current Changes from revision 1 ~ old to new Revision 1 Superseded now Roll back"
         );
     }
 }

@@ -265,9 +265,11 @@ fn hostname(task: &Task, node: &NodeDescription) -> Option<String> {
         .filter(|name| (1..=ALIAS_CHARS_MAX).contains(&name.len()))
 }
 
-/// The tasks of a service that drain, if another one serves or connections are held.
+/// Returns the draining tasks of a service, if another one serves, connections are held, or proxies can hold its requests.
 fn draining(service: &NetworkService) -> impl Iterator<Item = (TaskId, NodeId)> {
-    let is_served = service.holds || service.endpoints.values().any(NetworkEndpoint::serves);
+    let is_served = service.holds
+        || !service.route_ports.is_empty()
+        || service.endpoints.values().any(NetworkEndpoint::serves);
     let drains = move |endpoint: &NetworkEndpoint| is_served && endpoint.state == EndpointState::Draining;
     let endpoints = service.endpoints.iter().filter(move |(_, endpoint)| drains(endpoint));
     endpoints.map(|(&task, endpoint)| (task, endpoint.node))

@@ -129,6 +129,7 @@ fn a_task_waits_for_a_node_that_is_drained_and_says_so() {
 #[test]
 fn a_task_waits_for_room_beside_its_data() {
     let (mut harness, db, home) = harness(service("db").volume("data").memory(1 << 30));
+    harness.fail_one(db);
     harness.update(db, |spec| spec.task.reservations.memory_bytes = 16 << 30);
     harness.settle();
     let said = waiting(&harness, db).unwrap();

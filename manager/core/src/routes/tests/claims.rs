@@ -180,3 +180,31 @@ fn a_route_that_a_cancelled_update_restores_does_not_take_its_path_back() {
     let skipped: Vec<&str> = listed.skipped.iter().map(|it| it.service.as_str()).collect();
     assert_eq!((served, skipped), (vec!["new"], vec!["old"]));
 }
+
+#[test]
+fn one_deployment_replaces_port_80_with_a_route_and_changes_the_tasks() {
+    let mut harness = harness();
+    harness.deploy(stack("shop").service(service("shop_web").ingress_port(80)), false).unwrap();
+    harness.settle();
+    let routed = service("shop_web").image("app:2").route("shop.test", 80);
+    harness.deploy(stack("shop").service(routed), false).unwrap();
+    harness.pass();
+    assert!(crate::routes::edge_service(&harness.state).is_none(), "a rollback still needs the port");
+    harness.settle();
+    assert!(crate::routes::edge_service(&harness.state).is_some());
+}
+
+#[test]
+fn one_deployment_replaces_the_last_route_with_port_80() {
+    for name in ["shop_web", "shop_proxy"] {
+        let mut harness = harness();
+        harness.deploy(stack("shop").service(service("shop_web").route("shop.test", 80)), false).unwrap();
+        let wiki = harness.create(service("wiki").route("wiki.test", 80));
+        harness.settle();
+        let published = || stack("shop").service(service(name).image("app:2").ingress_port(80));
+        assert!(harness.deploy(published(), true).unwrap_err().contains("cannot publish port 80/tcp"));
+        harness.remove(wiki);
+        harness.deploy(published(), true).unwrap();
+        assert!(crate::routes::edge_service(&harness.state).is_none());
+    }
+}

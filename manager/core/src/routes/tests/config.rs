@@ -44,6 +44,10 @@ fn a_delta_has_only_the_hosts_and_services_that_changed() {
     assert_eq!(advance(&mut config, &harness), EdgeDelta::default());
     harness.update(web, |spec| spec.routes[1] = route("c.test", 80));
     assert_eq!(hosts(&advance(&mut config, &harness)), ["+c.test", "-b.test"]);
+    harness.update_image(wiki, "app:2");
+    assert!(advance(&mut config, &harness).put_services[0].is_updating);
+    harness.settle();
+    assert!(!advance(&mut config, &harness).put_services[0].is_updating);
     harness.remove(wiki);
     harness.settle();
     assert_eq!(advance(&mut config, &harness).remove_services, [wiki]);

@@ -178,12 +178,11 @@ impl State {
                 Ok(self.set_restarts(*service, *slot, history.as_ref()))
             }
             Change::DeleteService(id) => self.delete_service(*id).map(Some),
-            Change::CreateTask(new) => self.create_task(new).map(Some),
+            Change::CreateTask(new) => self.create_task(new, None).map(Some),
+            Change::CreatePreflight { task, spec } => self.create_task(task, Some(spec)).map(Some),
             Change::SetPending { task, message, at } => Ok(self.set_pending(*task, message, *at)),
             Change::AssignTask { task, node, at, addresses, generic } => {
-                let event = self.assign_task(*task, *node, *at, addresses, generic)?;
-                self.record_assignment(*task);
-                Ok(event)
+                self.assign_task(*task, *node, *at, addresses, generic)
             }
             Change::SetDesired { task, desired } => Ok(self.set_desired(*task, *desired)),
             Change::PreemptTask { task, preemptor } => Ok(self.preempt_task(*task, preemptor)),
@@ -217,6 +216,10 @@ impl State {
                 Ok(self.set_autoscaling(*service, autoscaling))
             }
             Change::PutStack(stack) => self.put_stack(stack).map(Some),
+            Change::AddRelease { stack, release } => self.add_release(*stack, release).map(Some),
+            Change::SetReleaseProgress { stack, progress } => {
+                self.set_release_progress(*stack, progress).map(Some)
+            }
             Change::DeleteStack(id) => Ok(self.delete_stack(*id)),
             Change::Audit(deed) => {
                 self.write_audit(deed);

@@ -74,6 +74,7 @@ impl State {
         }
         if let Some(payload) = self.payloads.get(&id).cloned() {
             self.payload_names.remove_mut(&(payload.spec.kind, payload.spec.name.clone()));
+            self.keep_pruned(&payload);
             self.payloads.remove_mut(&id);
             self.payloads_renewed.remove_mut(&id);
             self.forget_users(id);

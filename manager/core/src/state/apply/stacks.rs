@@ -15,6 +15,7 @@ impl State {
     }
 
     pub(super) fn delete_stack(&mut self, id: StackId) -> Option<Event> {
+        self.releases.remove_mut(&id);
         self.stacks.remove_mut(&id).then(|| deleted(ObjectId::Stack(id)))
     }
 }

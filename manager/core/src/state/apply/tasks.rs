@@ -9,30 +9,39 @@ use crate::{
         loads,
     },
     updater::canary,
+    volumes,
 };
 use proto::model::{
-    DesiredState, GenericResources, NetworkAddress, NetworkId, NodeId, Preemptor, ServiceId, SlotKey, Task,
-    TaskExtras, TaskId, TaskState, TaskStatus, Timestamp,
+    DesiredState, GenericResources, NetworkAddress, NetworkId, NodeId, Preemptor, ServiceId, ServiceSpec,
+    SlotKey, Task, TaskExtras, TaskId, TaskState, TaskStatus, Timestamp,
 };
 use std::{sync::Arc, time::Duration};
 
 impl State {
-    pub(super) fn create_task(&mut self, new: &NewTask) -> Result<Event, Refusal> {
+    pub(super) fn create_task(
+        &mut self,
+        new: &NewTask,
+        preflight: Option<&Arc<ServiceSpec>>,
+    ) -> Result<Event, Refusal> {
         if self.tasks.contains_key(&TaskKey(new.id)) {
             return Err(Refusal::Exists(ObjectId::Task(new.id)));
         }
         let service =
             self.services.get(&new.service).ok_or(Refusal::NotFound(ObjectId::Service(new.service)))?;
         let (spec, task_version) = canary::wanted(service, new.slot);
-        let unusual =
-            TaskExtras { start_after: new.start_after, moved: new.moved.clone(), ..TaskExtras::default() };
+        let unusual = TaskExtras {
+            start_after: new.start_after,
+            moved: new.moved.clone(),
+            preflight: preflight.is_some(),
+            ..TaskExtras::default()
+        };
         let task = Arc::new(Task {
             id: new.id,
             version: self.version,
             created_at: self.creation_time(new),
             service: new.service,
             slot: new.slot,
-            spec: spec.clone(),
+            spec: preflight.unwrap_or(spec).clone(),
             task_version,
             node: new.node,
             desired: new.desired,
@@ -75,11 +84,13 @@ impl State {
             self.check_number(network, number, IpamOwner::Task(id))?;
             self.check_takes_part(network, node)?;
         }
-        Ok(self.change_task(id, |task| {
+        let mut has_data = false;
+        let event = self.change_task(id, |task| {
             // A task is immutable once it has a node.
             if task.status.state >= TaskState::Assigned {
                 return false;
             }
+            has_data = volumes::has_data(&task.spec);
             task.node = Some(node);
             task.addresses = addresses.to_vec();
             if !generic.is_empty() {
@@ -88,7 +99,18 @@ impl State {
             let status =
                 TaskStatus { message: "scheduler assigned task to node".into(), ..TaskStatus::new(at) };
             advance(task, &TaskStatus { state: TaskState::Assigned, ..status })
-        }))
+        });
+        if has_data {
+            let required = self.task(id).map(|task| volumes::required_by(self, task)).unwrap_or_default();
+            if !required.is_empty() {
+                self.change_task(id, |task| {
+                    task.unusual.required_volumes = required.into();
+                    true
+                });
+            }
+            self.record_assignment(id);
+        }
+        Ok(event)
     }
 
     /// Refuses a network in which a node has no router, though nodes have them there.

@@ -21,7 +21,7 @@ fn needs_too_much(spec: &mut ServiceSpec) {
 #[test]
 fn a_task_that_finds_no_node_ends_in_the_failure_action() {
     let expected = [
-        (FailureAction::Pause, RolloutState::Paused, "app:1 x3, app:2 x1"),
+        (FailureAction::Pause, RolloutState::Paused, "app:1 x4"),
         (FailureAction::Rollback, RolloutState::RolledBack, "app:1 x4"),
         (FailureAction::Continue, RolloutState::Completed, "app:2 x4"),
     ];

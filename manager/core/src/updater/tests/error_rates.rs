@@ -126,3 +126,32 @@ fn errors_after_the_update_and_during_a_rollback_change_nothing() {
     scene.harness.rollback(scene.id);
     assert_eq!(scene.new_tasks_respond(1000, 1000), RolloutState::RollingBack);
 }
+
+/// Returns an update of one replica, 10 s after its start, of a service that has just had `recent` responses.
+fn after_the_monitor_period(recent: u64, monitor_secs: u64) -> Scene {
+    let mut scene =
+        Scene::new(web().replicas(1).update(|config| config.monitor = Duration::from_secs(monitor_secs)));
+    scene.respond(scene.old_version, recent, 0);
+    scene.harness.update_image(scene.id, "app:2");
+    scene.new_tasks_respond(1, 0);
+    scene.harness.run_for(Duration::from_secs(10));
+    scene
+}
+
+#[test]
+fn an_update_waits_for_responses_only_with_recent_traffic_and_the_default_monitor_period() {
+    assert_eq!(after_the_monitor_period(120, 5).new_tasks_respond(20, 20), RolloutState::Paused);
+    assert_eq!(after_the_monitor_period(10, 5).new_tasks_respond(20, 20), RolloutState::Completed);
+    assert_eq!(after_the_monitor_period(120, 1).new_tasks_respond(20, 20), RolloutState::Completed);
+}
+
+#[test]
+fn the_wait_ends_with_enough_responses_or_reports_that_there_were_too_few() {
+    for (responses, secs, has_too_few) in [(20, 1, false), (2, 10, true)] {
+        let mut scene = after_the_monitor_period(120, 5);
+        scene.new_tasks_respond(responses, 0);
+        scene.harness.run_for(Duration::from_secs(secs));
+        let ended = rollout(&scene.harness, scene.id);
+        assert_eq!((ended.state, ended.message.contains("too few")), (RolloutState::Completed, has_too_few));
+    }
+}

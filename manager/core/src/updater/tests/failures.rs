@@ -7,16 +7,16 @@ use std::time::Duration;
 
 #[test]
 fn a_failure_pauses_the_update_and_names_the_task() {
-    for image in [BROKEN_IMAGE, MISSING_IMAGE] {
+    for (image, expected) in [(BROKEN_IMAGE, "app:1 x3, broken x1"), (MISSING_IMAGE, "app:1 x4")] {
         let (mut harness, id) = harness(web());
         harness.update_image(id, image);
         harness.run_for(Duration::from_secs(60));
-        assert_eq!(images(&harness, id), format!("app:1 x3, {image} x1"));
+        assert_eq!(images(&harness, id), expected);
         let rollout = rollout(&harness, id);
         assert_eq!(rollout.state, RolloutState::Paused);
         assert!(rollout.message.starts_with("update paused due to failure or early termination of task "));
         harness.run_for(Duration::from_secs(3600));
-        assert_eq!(images(&harness, id), format!("app:1 x3, {image} x1"));
+        assert_eq!(images(&harness, id), expected);
     }
 }
 

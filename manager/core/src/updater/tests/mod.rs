@@ -6,6 +6,7 @@ mod costs;
 mod deadline;
 mod error_rates;
 mod failures;
+mod preflight;
 mod requests;
 mod steps;
 

@@ -187,3 +187,18 @@ fn replicas_that_lost_a_copy_each_take_one_import_each() {
     harness.observe(4, [imported("data")]);
     assert_eq!(harness.nodes_of(db), [3, 4]);
 }
+
+#[test]
+fn a_used_volume_is_required_until_the_slot_leaves_it() {
+    let mut harness = cluster();
+    let db = harness.start(service("db").volume("data").constraint("node.hostname==node-1"));
+    let required = |harness: &TestHarness| harness.live(db)[0].required_volumes.join(",");
+    assert_eq!(required(&harness), "");
+    harness.observe(1, []);
+    harness.fail_one(db);
+    harness.settle();
+    assert_eq!(required(&harness), "data");
+    harness.report(&harness.live(db)[0], TaskState::Failed);
+    harness.leave(db);
+    assert_eq!((harness.nodes_of(db), required(&harness)), (vec![1], String::new()));
+}

@@ -55,6 +55,7 @@ pub enum ListingError {
 struct Node {
     size: u64,
     modified_at: i64,
+    modified_nanos: u32,
     mode: u32,
     /// The offset in [`Listing::strings`] of the name, which the link target follows.
     offset: u32,
@@ -102,6 +103,7 @@ impl Listing {
         self.nodes.push(Node {
             size,
             modified_at: file.modified_at,
+            modified_nanos: file.modified_nanos.min(999_999_999),
             mode: file.mode,
             offset: self.strings.len() as u32,
             name_length: name.len() as u16,
@@ -171,6 +173,7 @@ impl Listing {
             },
             mode: node.mode & 0o7777,
             modified_at: node.modified_at,
+            modified_nanos: node.modified_nanos,
             xattrs: self.xattrs.get(&index).cloned().unwrap_or_default(),
             ..Entry::root()
         }

@@ -27,6 +27,16 @@ use std::{
 
 /// The build argument that overrides the `check` directive.
 const CHECK_ARG: &str = "BUILDKIT_DOCKERFILE_CHECK";
+/// The build argument that prefixes the IDs of cache mounts.
+pub(super) const CACHE_NAMESPACE_ARG: &str = "BUILDKIT_CACHE_MOUNT_NS";
+/// The build arguments, besides proxies, that have an effect without `ARG`.
+const PREDEFINED_ARGS: [&str; 5] = [
+    CHECK_ARG,
+    CACHE_NAMESPACE_ARG,
+    crate::remote::KEEP_GIT_DIR_ARG,
+    "BUILDKIT_SANDBOX_HOSTNAME",
+    "SOURCE_DATE_EPOCH",
+];
 
 /// Evaluates stages. Where a method returns `None`, it has reported the cause.
 pub(super) struct Evaluator<'a> {
@@ -260,8 +270,7 @@ impl<'a> Evaluator<'a> {
             }
         }
         for name in options.build_args.keys() {
-            let is_predefined =
-                super::run::is_proxy_arg(name) || name == CHECK_ARG || name == "SOURCE_DATE_EPOCH";
+            let is_predefined = super::run::is_proxy_arg(name) || PREDEFINED_ARGS.contains(&name.as_str());
             if is_predefined || declared.contains(name) || self.warnings.is_full() {
                 continue;
             }

@@ -1,7 +1,7 @@
 //! The options of `RUN --mount`.
 
 use super::{
-    evaluator::Evaluator,
+    evaluator::{CACHE_NAMESPACE_ARG, Evaluator},
     state::{State, clean},
 };
 use crate::{
@@ -63,9 +63,17 @@ impl Evaluator<'_> {
         // A relative target depends on the base image's working directory.
         self.is_uncertain |= state.has_unknown_base
             && !state.has_workdir
-            && options.get("target").is_some_and(|target| !target.starts_with('/') && clean(target) == "/");
+            && options.target().is_some_and(|target| !target.starts_with('/') && clean(target) == "/");
         match options.into_mount(state, from, sockets) {
-            Ok(mount) => Some(mount),
+            Ok(mut mount) => {
+                let namespace =
+                    self.options.build_args.get(CACHE_NAMESPACE_ARG).filter(|name| !name.is_empty());
+                if let (Mount::Cache { id, .. }, Some(namespace)) = (&mut mount, namespace) {
+                    *id = format!("{namespace}/{id}");
+                    return self.budget.spend(id.len()).then_some(mount);
+                }
+                Some(mount)
+            }
             Err(message) => self.reject(flag.position, message),
         }
     }
@@ -95,6 +103,12 @@ impl MountOptions {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
+    /// Returns the target, which defaults to the working directory except for secrets and SSH agents.
+    fn target(&self) -> Option<&str> {
+        let kind = self.get("type").unwrap_or_default().to_ascii_lowercase();
+        self.get("target").or((kind != "secret" && kind != "ssh").then_some("."))
+    }
+
     fn access(&self, default_mode: u32) -> Result<Access, String> {
         let number = |name: &str, radix: u32, max: u32, expected: &str| {
             let parsed = self.0.get(name).map(|text| {
@@ -112,6 +126,7 @@ impl MountOptions {
 
     /// `sockets` is the number of SSH mounts before this one.
     fn into_mount(mut self, state: &State, from: Option<Source>, sockets: usize) -> Result<Mount, String> {
+        let target = self.target().map(|target| state.absolute(target));
         let kind = self.0.remove("type").map_or("bind".into(), |kind| kind.to_ascii_lowercase());
         let Some((kind, known)) = TYPES.into_iter().find(|(name, _)| *name == kind) else {
             let next = suggest(&kind, &TYPES.map(|(name, _)| name));
@@ -124,25 +139,22 @@ impl MountOptions {
             let next = suggest(name, &[known, &["type"][..]].concat());
             return Err(format!("a mount of type {kind} has no option {}: {next}", quote(name)));
         }
-        let target = self.get("target").map(|target| state.absolute(target));
         if target.as_deref() == Some("/") {
             return Err("cannot mount over `/`: use another target, or set WORKDIR first".into());
         }
-        let required_target = || {
-            target.clone().ok_or_else(|| format!("a mount of type {kind} needs a target: add `target=PATH`"))
-        };
+        let path = || target.clone().unwrap_or_default();
         let source = clean(self.get("source").unwrap_or_default());
         let is_required = self.get("required") == Some("true");
         Ok(match kind {
             "bind" => Mount::Bind {
                 from: from.unwrap_or(Source::Context(String::new())),
                 source,
-                target: required_target()?,
+                target: path(),
                 is_writable: self.get("ro") == Some("false"),
             },
             "cache" => Mount::Cache {
-                id: self.get("id").map_or_else(required_target, |id| Ok(id.to_owned()))?,
-                target: required_target()?,
+                id: self.get("id").map_or_else(path, str::to_owned),
+                target: path(),
                 is_writable: self.get("ro") != Some("true"),
                 sharing: match self.get("sharing").unwrap_or("shared").to_ascii_lowercase().as_str() {
                     "shared" => Sharing::Shared,
@@ -163,10 +175,7 @@ impl MountOptions {
                         || format!("invalid size {}: use bytes, or a unit as in 64m", quote(text)),
                     )
                 });
-                Mount::Tmpfs {
-                    target: required_target()?,
-                    size_bytes: size.transpose()?.filter(|&size| size > 0),
-                }
+                Mount::Tmpfs { target: path(), size_bytes: size.transpose()?.filter(|&size| size > 0) }
             }
             "secret" => {
                 let base_name = |path: &str| clean(path).rsplit('/').next().unwrap_or_default().to_owned();

@@ -78,6 +78,19 @@ fn only_needed_stages_are_planned_including_those_of_triggers() {
 }
 
 #[test]
+fn a_mount_defaults_to_the_working_directory_and_a_cache_has_its_namespace() {
+    let build_args = [("BUILDKIT_CACHE_MOUNT_NS".to_owned(), "ci".to_owned())].into();
+    let plan =
+        build("FROM a\nWORKDIR /src\nRUN --mount=type=cache,id=c b", &Options { build_args, ..options() })
+            .unwrap();
+    let run = format!("{:?}", plan.stages[0].steps[1].operation);
+    assert!(run.contains(r#"id: "ci/c", target: "/src""#), "{run}");
+    assert!(plan.warnings.is_empty());
+    let rejected = build("FROM scratch\nRUN --mount=type=bind b", &options()).unwrap_err();
+    assert!(rejected[0].message.starts_with("cannot mount over `/`"));
+}
+
+#[test]
 fn contexts_override_stages_and_images() {
     let contexts = [("src".to_owned(), None), ("base".to_owned(), Some("other:2".to_owned()))].into();
     let text = "FROM a AS src\nRUN b\nFROM docker.io/library/base:latest\nCOPY --from=src c d";

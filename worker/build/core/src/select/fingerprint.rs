@@ -25,6 +25,16 @@ impl Selection {
         }
         hasher.sha256.finalize().into()
     }
+
+    /// Hashes the modification times, which [`Self::fingerprint`] omits.
+    pub fn times_digest(&self) -> FileDigest {
+        let mut sha256 = Sha256::new();
+        for entry in self.matches.iter().flat_map(|found| found.entries.iter().chain([&found.root])) {
+            sha256.update(entry.modified_at.to_le_bytes());
+            sha256.update(entry.modified_nanos.to_le_bytes());
+        }
+        sha256.finalize().into()
+    }
 }
 
 struct Hasher<'a> {

@@ -119,6 +119,16 @@ fn excludes_are_relative_to_the_source() {
 }
 
 #[test]
+fn the_times_digest_changes_with_a_nanosecond() {
+    let original = select(&tree(), "src/x", &options(false, &[])).unwrap();
+    let (mut child, mut root) = (original.clone(), original.clone());
+    child.matches[0].entries[0].modified_nanos += 1;
+    root.matches[0].root.modified_at += 1;
+    assert_ne!(child.times_digest(), original.times_digest());
+    assert_ne!(root.times_digest(), original.times_digest());
+}
+
+#[test]
 fn the_fingerprint_covers_everything_but_times_and_inode_numbers() {
     let fingerprint = |change: fn(&mut [Entry]), digest: u8| {
         let mut selection = select(&tree(), "src/x", &options(false, &[])).unwrap();

@@ -75,7 +75,9 @@ async fn packed_layers_unpack_to_the_same_tree() {
     let unpacked = LayeredTree::new(image.layers.into_iter().rev().collect());
     let original = tree(&[&lower, &upper, &special]);
     let comparable = |tree: &LayeredTree| -> Vec<Entry> {
-        entries(tree).into_iter().map(|entry| Entry { inode: entry.inode.map(|_| 0), ..entry }).collect()
+        // An archive has times in whole seconds.
+        let normalize = |entry: Entry| Entry { inode: entry.inode.map(|_| 0), modified_nanos: 0, ..entry };
+        entries(tree).into_iter().map(normalize).collect()
     };
     assert_eq!(comparable(&unpacked), comparable(&original));
     assert!(

@@ -294,7 +294,7 @@ impl TaskMachine {
                 }
                 (Step::Start, Work::Started { pid }) => self.await_listening(pid, now),
                 (Step::Start, Work::Awaiting { pid, until }) if now.elapsed >= until => {
-                    self.runs(pid, &format!("started, though {}", self.unheard()), now);
+                    self.listening_timed_out(pid, now);
                     continue;
                 }
                 (Step::Stop, Work::Nothing | Work::Connecting) if self.is_to_drain() => self.drain(now),
@@ -365,7 +365,9 @@ impl TaskMachine {
             Some(why) => (TaskState::Failed, Some(why)),
             None => after_exit(self.task.desired, exit),
         };
+        let not_listening = self.task.status.reason.filter(|reason| *reason == TaskReason::NotListening);
         self.advance(to, if to == TaskState::Complete { "finished" } else { to.as_str() }, now);
+        self.task.status.reason = not_listening.filter(|_| to == TaskState::Failed);
         self.task.status.exit = Some(exit);
         self.task.status.error = error.map(Into::into);
         if to != TaskState::Failed {

@@ -2,7 +2,7 @@
 
 use super::{Action, Now, TaskMachine, Work};
 use crate::listeners;
-use proto::model::TaskState;
+use proto::model::{TaskReason, TaskState};
 
 impl TaskMachine {
     /// Whether connections may lead to it that are to end before it does. One that the managers do not
@@ -18,10 +18,31 @@ impl TaskMachine {
     }
 
     pub(super) fn await_listening(&mut self, pid: u32, now: Now) -> Action {
-        let patience = listeners::longest_patience(&listeners::awaited_ports(&self.task.spec));
-        self.work = Work::Awaiting { pid, until: now.elapsed.saturating_add(patience) };
-        self.set_message(self.unheard(), None);
+        let spec = &self.task.spec;
+        let reason = spec.is_routed().then_some(TaskReason::NotListening);
+        let timeout = listeners::route_deadline(spec).filter(|_| spec.is_routed());
+        let timeout = timeout.unwrap_or_else(|| listeners::longest_patience(&listeners::awaited_ports(spec)));
+        self.work = Work::Awaiting { pid, until: now.elapsed.saturating_add(timeout) };
+        self.set_message(self.unheard(), reason);
         Action::AwaitListening(Box::new(self.task.clone()))
+    }
+
+    /// Handles the timeout of the wait for a listener. A routed task fails, because it would get requests that it cannot serve.
+    pub(super) fn listening_timed_out(&mut self, pid: u32, now: Now) {
+        if !self.task.spec.is_routed() {
+            return self.runs(pid, &format!("started, though {}", self.unheard()), now);
+        }
+        let Some(deadline) = listeners::route_deadline(&self.task.spec) else {
+            let until = now.elapsed.saturating_add(listeners::longest_patience(&[]));
+            self.work = Work::Awaiting { pid, until };
+            return;
+        };
+        let ports: Vec<_> = self.task.spec.route_ports().iter().map(ToString::to_string).collect();
+        self.probing.unhealthy = Some(format!(
+            "the container did not listen on port {} within {deadline:?}: check the route's port, listen on \
+             0.0.0.0 instead of localhost, or allow more time with a startup probe",
+            ports.join(" or ")
+        ));
     }
 
     /// Says what a container that was started is waited for to do.

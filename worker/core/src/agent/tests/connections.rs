@@ -65,10 +65,10 @@ fn a_task_that_clients_may_wait_for_runs_when_it_listens_somewhere() {
     assert_eq!(status(&agent, 1).state, TaskState::Running);
 }
 
-#[test]
-fn a_routed_task_runs_when_it_listens_on_the_ports_of_its_routes() {
+fn agent_with_route(progress_deadline_secs: u64) -> Agent {
     let mut task = served(DesiredState::Running);
     let spec = Arc::make_mut(&mut task.spec);
+    spec.update.progress_deadline = Duration::from_secs(progress_deadline_secs);
     spec.ports.clear();
     let action = proto::model::RouteAction::Forward(8000.try_into().unwrap());
     spec.routes = vec![proto::model::Route { action, ..proto::testing::sample(proto::testing::route()) }];
@@ -77,6 +77,28 @@ fn a_routed_task_runs_when_it_listens_on_the_ports_of_its_routes() {
     let started = Outcome::Started { pid: 99, has_probes: false };
     assert!(matches!(done(agent.handle(step(1, started), at(20)))[..], [Action::AwaitListening(_)]));
     assert!(status(&agent, 1).message.contains("is not listening on 8000/tcp yet"));
+    agent
+}
+
+#[test]
+fn a_routed_task_that_never_listens_fails_at_its_deadline() {
+    for (progress_deadline, due) in [(600, 600_020), (3, 3020)] {
+        let mut agent = agent_with_route(progress_deadline);
+        assert!(done(agent.handle(Event::Tick, at(due - 1))).is_empty());
+        assert_eq!(done(agent.handle(Event::Tick, at(due))), [Action::Stop(id(1))]);
+        agent.handle(step(1, exited(0)), at(due + 1));
+        let failed = status(&agent, 1);
+        assert_eq!((failed.state, failed.reason), (TaskState::Failed, Some(TaskReason::NotListening)));
+    }
+}
+
+#[test]
+fn a_routed_task_without_a_deadline_runs_whenever_it_listens() {
+    let mut agent = agent_with_route(0);
+    agent.handle(Event::Tick, at(900_000));
+    assert_eq!(status(&agent, 1).state, TaskState::Starting);
+    agent.handle(step(1, Outcome::Listening), at(900_001));
+    assert_eq!((status(&agent, 1).state, status(&agent, 1).reason), (TaskState::Running, None));
 }
 
 #[test]

@@ -141,6 +141,11 @@ impl Reference {
         Self { digest: Some(digest), ..self.clone() }
     }
 
+    /// Returns the reference without its digest, or `None` if it has no tag.
+    pub fn unpinned(&self) -> Option<Self> {
+        self.tag.is_some().then(|| Self { digest: None, ..self.clone() })
+    }
+
     /// Returns the form images are stored under: a digest makes the tag meaningless.
     pub(crate) fn stored(&self) -> Self {
         match self.digest {

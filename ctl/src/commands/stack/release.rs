@@ -1,0 +1,105 @@
+//! The release of a deployment: its options, and its state on the managers.
+
+use super::{Session, git};
+use crate::{
+    args::stack::ReleaseArgs,
+    client::Client,
+    commands::{cluster_support, retry::until_over},
+    error::CliError,
+};
+use futures::stream::{self, LocalBoxStream, StreamExt};
+use proto::{
+    model::{Problems, cluster::RELEASES_LEVEL},
+    wire::{
+        ApplyStackResponse, ListReleasesRequest, Release, ReleaseOptions, release::State, stack_change::Kind,
+    },
+};
+use std::{path::Path, time::Duration};
+use tonic::Status;
+
+const POLL_PERIOD: Duration = Duration::from_millis(100);
+
+/// Returns the options for the release of the project in `directory`.
+pub async fn options(
+    client: &Client,
+    args: &ReleaseArgs,
+    directory: &str,
+) -> Result<ReleaseOptions, CliError> {
+    let flags = [
+        ("--message", args.message.is_some()),
+        ("--rollback-on-failure", args.rollback_on_failure),
+        ("--cancel-running", args.cancel_running),
+    ];
+    if let Some((flag, _)) = flags.into_iter().find(|(_, is_set)| *is_set) {
+        require_support(client, flag).await?;
+    }
+    Ok(ReleaseOptions {
+        message: args.message.clone().unwrap_or_default(),
+        commit: git::commit(Path::new(directory)).await.unwrap_or_default(),
+        rollback_on_failure: args.rollback_on_failure,
+        cancel_running: args.cancel_running,
+    })
+}
+
+/// Rejects a flag or command if the cluster records no releases.
+pub async fn require_support(client: &Client, subject: &'static str) -> Result<(), CliError> {
+    let level = cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level;
+    if level >= RELEASES_LEVEL {
+        return Ok(());
+    }
+    let error = format!(
+        "needs feature level {RELEASES_LEVEL}, but the cluster has level {level}: upgrade all managers first"
+    );
+    Err(Problems::one(subject, error).into())
+}
+
+/// Gives the services whose updates wait their new specs, which notices and URLs are about.
+pub fn with_new_specs(mut applied: ApplyStackResponse) -> ApplyStackResponse {
+    let entries = applied.release.as_ref().map(|release| release.services.as_slice()).unwrap_or_default();
+    for spec in applied.services.iter_mut().filter_map(|service| service.spec.as_mut()) {
+        let waits = entries.iter().any(|it| it.name == spec.name && !it.waiting_for.is_empty());
+        let change = applied.changes.iter().find(|it| it.kind() == Kind::Service && it.name == spec.name);
+        if waits && let Some(after) = change.and_then(|change| change.after.as_ref()) {
+            spec.clone_from(after);
+        }
+    }
+    applied
+}
+
+/// Lists the releases of a stack, the oldest first.
+pub async fn list(client: &Client, stack: &str) -> Result<Vec<Release>, Status> {
+    let request = ListReleasesRequest { stack: stack.to_owned() };
+    Ok(client.control().list_releases(request).await?.into_inner().releases)
+}
+
+/// Fetches a release, and reconnects if the manager or the leader is lost.
+pub async fn get(
+    session: &Session,
+    client: &mut Client,
+    stack: &str,
+    number: u64,
+) -> Result<Release, CliError> {
+    let releases = until_over(session, client, async |client| list(client, stack).await.map(Some)).await?;
+    releases.into_iter().find(|release| release.number == number).ok_or_else(|| {
+        CliError::cluster(Status::not_found(format!(
+            "release {number} of stack {stack} no longer exists: see 'shoal stack history {stack}'"
+        )))
+    })
+}
+
+/// Polls a release until it has ended. Each state comes with the connection that returned it.
+pub fn updates<'a>(
+    session: &'a Session,
+    client: Client,
+    stack: &'a str,
+    release: Option<Release>,
+) -> LocalBoxStream<'a, Result<(Client, Release), CliError>> {
+    let updates = stream::unfold((client, release), move |(mut client, last)| async move {
+        let number = last.filter(|release| release.state() == State::Running)?.number;
+        tokio::time::sleep(POLL_PERIOD).await;
+        let current = get(session, &mut client, stack, number).await;
+        let next = (client.clone(), current.as_ref().ok().cloned());
+        Some((current.map(|release| (client, release)), next))
+    });
+    updates.fuse().boxed_local()
+}

@@ -1,0 +1,78 @@
+//! `stack rollback`, and the rollback that follows a failed deployment.
+
+use super::{Session, converge::Wait, deploy, release};
+use crate::{
+    args::{service::WaitArgs, stack::RollbackArgs},
+    client::Client,
+    commands::retry::until_over,
+    error::CliError,
+    output::{deploy_summary::DeployOutcome, releases, stack_changes},
+};
+use proto::wire::{ListServicesRequest, Release, RollbackStackRequest, StackSpec};
+
+/// Restores an earlier release, and waits for it.
+pub async fn run(session: &Session, args: RollbackArgs) -> Result<(), CliError> {
+    let mut client = session.client().await?;
+    release::require_support(&client, "stack rollback").await?;
+    let request = RollbackStackRequest {
+        stack: args.stack,
+        to: args.to.unwrap_or(0),
+        message: args.message.unwrap_or_default(),
+    };
+    let applied = client.control().rollback_stack(request).await.map_err(CliError::cluster)?.into_inner();
+    for line in stack_changes::done(&applied.changes) {
+        session.printer.line(&line)?;
+    }
+    deploy::data_warnings(&applied).for_each(|warning| session.printer.note(&warning));
+    let spec = applied.stack.and_then(|stack| stack.spec).unwrap_or_default();
+    match applied.release {
+        Some(rollback) => follow(session, &mut client, &spec, rollback, &args.wait).await.map(drop),
+        None => {
+            session.printer.note(&format!("stack {} already runs that release", spec.name));
+            Ok(())
+        }
+    }
+}
+
+/// Waits for the rollback of `--rollback-on-failure`. Returns its result as a line for the deployment's error.
+pub async fn after_failure(wait: &Wait<'_>, client: &mut Client, failed: &Release) -> String {
+    let Some(number) = releases::rolled_back_by(failed) else {
+        return "the stack was not rolled back: no earlier successful release could be restored".to_owned();
+    };
+    wait.session.printer.note(&format!("Release {} failed; rolling back", failed.number));
+    let outcome = match release::get(wait.session, client, &wait.spec.name, number).await {
+        Ok(rollback) => follow(wait.session, client, wait.spec, rollback, wait.args).await,
+        Err(error) => Err(error),
+    };
+    match outcome {
+        Ok(DeployOutcome::Succeeded) => format!("the stack was rolled back by release {number}"),
+        Ok(_) => format!("the rollback continues in the background as release {number}"),
+        Err(error) => format!("the rollback did not complete: {}", error.report()),
+    }
+}
+
+/// Announces a rollback, and waits for the services that it changes. A failed step stays failed, so it is not among them.
+async fn follow(
+    session: &Session,
+    client: &mut Client,
+    spec: &StackSpec,
+    rollback: Release,
+    args: &WaitArgs,
+) -> Result<DeployOutcome, CliError> {
+    session.printer.note(&format!(
+        "Release {} restores release {}. No step runs again, and no data in volumes changes: migrations are not undone.",
+        rollback.number, rollback.restores
+    ));
+    if args.is_detached() {
+        return Ok(DeployOutcome::Running);
+    }
+    let listed = until_over(session, client, async |client| {
+        client.control().list_services(ListServicesRequest {}).await.map(Some)
+    });
+    let mut services = listed.await?.into_inner().services;
+    let is_restored =
+        |name: &str| rollback.services.iter().any(|it| it.name == name && it.changed && !it.is_step);
+    services.retain(|it| !it.removing && it.spec.as_ref().is_some_and(|spec| is_restored(&spec.name)));
+    let wait = Wait { session, spec, services: &services, args, rollback_on_failure: false };
+    wait.run(client, &mut Some(rollback)).await
+}

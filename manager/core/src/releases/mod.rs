@@ -1,0 +1,31 @@
+//! Releases: the deployments of a stack, applied in dependency order and kept for rollbacks.
+//!
+//! A release is validated and authorized as a whole, and applied in batches. A service whose update waits keeps its old spec, so no
+//! other loop needs to know about releases. All progress is replicated, and a new leader continues from it.
+//!
+//! | Module | Decides |
+//! | --- | --- |
+//! | `record` | what is stored, and for how long |
+//! | `start` | whether a deployment makes a release, and which services it follows |
+//! | `order` | what an update waits for |
+//! | `batch` | which updates are applied together |
+//! | `verdict` | whether an updated service has succeeded or failed |
+//! | `drive` | the leader's next change to a running release |
+//! | `rollback` | what restores an earlier release |
+
+mod batch;
+mod drive;
+mod order;
+mod record;
+mod rollback;
+mod start;
+#[cfg(test)]
+mod tests;
+mod verdict;
+
+pub(crate) use drive::decide;
+pub(crate) use order::unmet_dependency;
+pub use order::{is_step, waiting_for};
+pub use record::{Failure, History, Options, Origin, Outcome, Phase, Progress, Release};
+pub use rollback::{RollbackError, rollback};
+pub use start::{Deployment, Started, deploy};

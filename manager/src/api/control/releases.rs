@@ -1,0 +1,135 @@
+//! The RPCs that list and roll back the releases of a stack.
+
+use super::{ControlService, stacks};
+use crate::{
+    clock::RandomIds,
+    consensus::store::ProposeError,
+    rpc::status::{of_find, of_propose},
+};
+use manager_core::{
+    releases::{self, Origin, Outcome, Release, RollbackError, Started},
+    requests::find,
+    state::State,
+};
+use proto::{
+    model::{Name, StackService},
+    wire::{
+        self, ApplyStackResponse, ListReleasesRequest, ListReleasesResponse, RollbackStackRequest, release,
+    },
+};
+use tonic::{Request, Status};
+use tracing::info;
+
+const MESSAGE_BYTES_MAX: usize = 500;
+const COMMIT_BYTES_MAX: usize = 100;
+
+impl ControlService {
+    pub(super) async fn list_releases(
+        &self,
+        request: Request<ListReleasesRequest>,
+    ) -> Result<ListReleasesResponse, Status> {
+        let state = self.state().await?;
+        let stack = find::stack(&state, &request.into_inner().stack).map_err(of_find)?;
+        Ok(ListReleasesResponse {
+            releases: state.releases(stack.id).iter().map(|it| view(&state, it)).collect(),
+        })
+    }
+
+    pub(super) async fn rollback_stack(
+        &self,
+        request: Request<RollbackStackRequest>,
+    ) -> Result<ApplyStackResponse, Status> {
+        let RollbackStackRequest { stack, to, message } = request.into_inner();
+        let (origin, to) = (self.origin(String::new(), message)?, (to > 0).then_some(to));
+        loop {
+            let state = self.state().await?;
+            let stack = find::stack(&state, &stack).map_err(of_find)?;
+            if self.store.author().is_some_and(|author| !author.has_stack(&stack.spec.name)) {
+                return Err(Status::permission_denied(format!(
+                    "stack {} is outside your stacks",
+                    stack.spec.name
+                )));
+            }
+            require_support(&state)?;
+            let started =
+                releases::rollback(&state, stack, to, origin.clone(), &mut RandomIds, self.clock.now());
+            let Started { whole, transaction, release } = started.map_err(|error| match error {
+                RollbackError::Rejected(problems) => stacks::of_refusals(problems),
+                RollbackError::NotFound(..) => Status::not_found(error.to_string()),
+                _ => Status::failed_precondition(error.to_string()),
+            })?;
+            self.check_route_secrets(&state, &transaction)?;
+            if !transaction.changes.is_empty() {
+                match self.store.propose(transaction).await {
+                    Ok(_) => info!(stack = %stack.id, "stack rolled back"),
+                    Err(ProposeError::Refused(refusal)) if stacks::came_first(&refusal) => continue,
+                    Err(error) => return Err(of_propose(error)),
+                }
+            }
+            // Steps and jobs are not among the changes, and the client must not wait for them.
+            let restored = whole.state.stack(whole.stack).into_iter().flat_map(|it| &it.spec.services);
+            let mut names: Vec<Name> = restored.map(|one| one.spec.name.clone()).collect();
+            let changes: Vec<_> = whole.changes.iter().map(stacks::wire_change).collect();
+            names.retain(|name| changes.iter().any(|it| it.after.is_some() && it.name == name.as_str()));
+            return stacks::answer(&self.store.snapshot(), &whole, release, &names, changes, Vec::new());
+        }
+    }
+
+    /// Validates the description of a release, and adds the caller.
+    pub(super) fn origin(&self, commit: String, message: String) -> Result<Origin, Status> {
+        for (field, text, limit) in
+            [("commit", &commit, COMMIT_BYTES_MAX), ("message", &message, MESSAGE_BYTES_MAX)]
+        {
+            if text.len() > limit || text.contains(char::is_control) {
+                return Err(Status::invalid_argument(format!(
+                    "invalid release {field}: use one line of at most {limit} bytes"
+                )));
+            }
+        }
+        Ok(Origin { user: self.person().map(|user| (user.id, user.name.clone())), commit, message })
+    }
+}
+
+/// Rejects a request that needs releases if the cluster records none.
+pub(super) fn require_support(state: &State) -> Result<(), Status> {
+    match state.records_releases() {
+        true => Ok(()),
+        false => Err(Status::failed_precondition(
+            "the cluster does not record releases yet: upgrade every manager to 0.3",
+        )),
+    }
+}
+
+pub(super) fn view(state: &State, release: &Release) -> wire::Release {
+    let service = |StackService { spec, .. }: &StackService| wire::ReleaseService {
+        name: spec.name.to_string(),
+        image: spec.task.container.image.clone(),
+        changed: release.progress.services.contains_key(&spec.name),
+        is_step: releases::is_step(&release.spec, &spec.name),
+        waiting_for: releases::waiting_for(state, release, &spec.name).unwrap_or_default(),
+        withdrawn: !release.is_running() && release.withholds(&spec.name),
+    };
+    let (outcome, failure) = match &release.progress.end {
+        None => (release::State::Running, None),
+        Some((_, Outcome::Succeeded)) => (release::State::Succeeded, None),
+        Some((_, Outcome::Superseded)) => (release::State::Superseded, None),
+        Some((_, Outcome::Failed(failure))) => (release::State::Failed, Some(failure)),
+    };
+    wire::Release {
+        number: release.number,
+        state: outcome.into(),
+        user: release.origin.user.as_ref().map(|(_, name)| name.to_string()).unwrap_or_default(),
+        created_at: release.created_at.0,
+        ended_at: release.progress.end.as_ref().map_or(0, |(at, _)| at.0),
+        commit: release.origin.commit.clone(),
+        message: release.origin.message.clone(),
+        restores: release.restores.unwrap_or(0),
+        services: release.spec.services.iter().map(service).collect(),
+        failure: failure.map(|failure| wire::ReleaseFailure {
+            service: failure.service.to_string(),
+            reason: failure.reason.clone(),
+            task_id: failure.task.map(|task| task.to_string()).unwrap_or_default(),
+            rolled_back_by: failure.rolled_back_by.unwrap_or(0),
+        }),
+    }
+}
