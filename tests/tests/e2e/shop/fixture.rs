@@ -8,7 +8,8 @@ use std::{
     io::{BufReader, Write},
     net::TcpStream,
     path::PathBuf,
-    process::Command,
+    process::{Command, Output},
+    sync::atomic::{AtomicU32, Ordering},
 };
 use tests::{
     cluster::{Response, SOON, TestCluster, inside, program},
@@ -19,6 +20,8 @@ use tests::{
 pub const SERVICES: [&str; 5] = ["db", "nginx", "redis", "web", "worker"];
 /// The port that nginx publishes.
 const PORT: u16 = 8000;
+/// The host of the routes.
+const HOST: &str = "shop.localhost";
 
 pub struct Shop<'a> {
     pub cluster: &'a TestCluster,
@@ -26,12 +29,19 @@ pub struct Shop<'a> {
     project: PathBuf,
     /// The pictures that were uploaded, by product.
     pictures: BTreeMap<String, String>,
+    /// The number of migrations that must have run.
+    migrations: AtomicU32,
 }
 
 impl<'a> Shop<'a> {
     /// Copies the project, creates an operator's context, and loads the base images through it.
     pub fn prepare(cluster: &'a TestCluster) -> Result<Self> {
-        let shop = Self { cluster, project: cluster.dir().join("shop"), pictures: BTreeMap::new() };
+        let shop = Self {
+            cluster,
+            project: cluster.dir().join("shop"),
+            pictures: BTreeMap::new(),
+            migrations: AtomicU32::new(1),
+        };
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/shop");
         ensure!(Command::new("cp").args(["-r", source]).arg(&shop.project).status()?.success());
         // Running the example in the checkout leaves this behind.
@@ -50,12 +60,17 @@ impl<'a> Shop<'a> {
         Ok(shop)
     }
 
-    /// Runs a command as the operator, in the project directory. Returns its standard output.
-    pub fn shoal(&self, args: &[&str]) -> Result<String> {
+    /// Runs a command as the operator, in the project directory.
+    pub fn run(&self, args: &[&str]) -> Result<Output> {
         let mut command = self.cluster.client(program()?, &self.project);
         command.args(args).env("XDG_CONFIG_HOME", self.cluster.dir().join("home"));
         command.env_remove("SHOAL_HOST").env_remove("SHOAL_CONTEXT");
-        let output = inside(&self.cluster.outside(), || command.output())??;
+        Ok(inside(&self.cluster.outside(), || command.output())??)
+    }
+
+    /// Runs a command that must succeed, and returns its standard output.
+    pub fn shoal(&self, args: &[&str]) -> Result<String> {
+        let output = self.run(args)?;
         let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "shoal {} failed: {stderr}{}", args.join(" "), self.cluster.logs());
         Ok(String::from_utf8(output.stdout)?)
@@ -81,6 +96,16 @@ impl<'a> Shop<'a> {
         Ok(tasks)
     }
 
+    /// Writes a file of the project.
+    pub fn write(&self, file: &str, contents: &str) -> Result<()> {
+        Ok(fs::write(self.project.join(file), contents)?)
+    }
+
+    /// Raises the number of migrations that the checks expect.
+    pub fn expect_migration(&self) {
+        self.migrations.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// Replaces a string in a file of the project.
     pub fn edit(&self, file: &str, from: &str, to: &str) -> Result<()> {
         let path = self.project.join(file);
@@ -91,14 +116,23 @@ impl<'a> Shop<'a> {
 
     /// Sends a request to nginx, which must respond with 200.
     pub fn request(&self, method: &str, path: &str, body: &str) -> Result<Response> {
-        let addr = (self.cluster.node("m1").addr(), PORT).into();
+        self.send(PORT, method, path, body)
+    }
+
+    /// Returns a page through the routes, which must respond with 200.
+    pub fn routed(&self, path: &str) -> Result<String> {
+        Ok(self.send(80, "GET", path, "")?.body)
+    }
+
+    fn send(&self, port: u16, method: &str, path: &str, body: &str) -> Result<Response> {
+        let addr = (self.cluster.node("m1").addr(), port).into();
         // Short enough for a wait to retry a request that was routed to a stopped task.
         let timeout = SOON / 3;
         let mut stream = inside(&self.cluster.outside(), || TcpStream::connect_timeout(&addr, timeout))??;
         stream.set_read_timeout(Some(timeout))?;
         write!(
             stream,
-            "{method} {path} HTTP/1.1\r\nHost: shop\r\nContent-Length: {}\r\n\r\n{body}",
+            "{method} {path} HTTP/1.1\r\nHost: {HOST}\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         )?;
         let response = Response::read(&mut BufReader::new(stream))?;
@@ -119,9 +153,10 @@ impl<'a> Shop<'a> {
     fn await_data(&self) -> Result<()> {
         let rows: String =
             self.pictures.iter().map(|(name, picture)| format!("{name} {}\n", picture.len())).collect();
+        let migrations = self.migrations.load(Ordering::Relaxed);
         let mut pages = vec![
             ("/products".to_owned(), rows),
-            ("/stats".to_owned(), format!("uploads {}\nmigrations 1\n", self.pictures.len())),
+            ("/stats".to_owned(), format!("uploads {}\nmigrations {migrations}\n", self.pictures.len())),
         ];
         pages.extend(self.pictures.iter().map(|(name, picture)| (format!("/media/{name}"), picture.clone())));
         self.cluster.wait_until("the shop has its rows and files", 2 * SOON, || {

@@ -1,6 +1,7 @@
 //! The life of the Compose application in `deploy/shop`. To extend it, add a stage.
 
 mod fixture;
+mod releases;
 
 use anyhow::{Context, Result, ensure};
 use fixture::{SERVICES, Shop};
@@ -17,6 +18,13 @@ const STAGES: &[(&str, Stage)] = &[
     ("rollback", roll_back_a_project_file),
     ("grow", add_a_node),
     ("restart", restart_every_node),
+    ("routes", releases::add_routes),
+    ("migrate", releases::migrate_while_the_leader_dies),
+    ("unready", releases::never_listen),
+    ("typo", releases::mistype_a_tag),
+    ("failure", releases::fail_a_migration),
+    ("undo", releases::roll_back_the_stack),
+    ("run", releases::run_a_command),
 ];
 
 #[test]
