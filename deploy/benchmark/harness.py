@@ -1,4 +1,4 @@
-"""Options, test data and output that `bench --images`, `--builds` and `--engine` share."""
+"""Options, test data and output that the modes of `bench` share."""
 
 import argparse
 import contextlib

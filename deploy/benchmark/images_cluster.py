@@ -14,6 +14,7 @@ PEER_PORT = 5001
 SUBNETS = "10.88.0.0/15"
 # Seconds. It covers ten pulls through one slow link.
 TIMEOUT = 1800
+CURL = ("curl", "--silent", "--show-error", "--fail", "--noproxy", "*")
 
 
 class ImageCluster:
@@ -61,7 +62,7 @@ class ImageCluster:
 
     def curl(self, *args: str) -> str:
         """Sends a request from m1, and fails on an error status."""
-        return self.on_manager("curl", "--silent", "--show-error", "--fail", "--noproxy", "*", *args)
+        return self.on_manager(*CURL, *args)
 
     def skopeo_copy(self, *args: str) -> None:
         """Copies an image from m1. Registries are reached over plain HTTP."""
@@ -71,24 +72,31 @@ class ImageCluster:
     @contextlib.contextmanager
     def docker_registry(self, directory: Path) -> Iterator[None]:
         """Runs docker-registry on m1, with its storage in `directory`."""
-        directory.mkdir(exist_ok=True)
-        config = directory / "config.yml"
-        settings = {
-            "version": "0.1",
-            "log": {"level": "error", "accesslog": {"disabled": True}},
-            "storage": {"filesystem": {"rootdirectory": str(directory)}},
-            "http": {"addr": f":{PEER_PORT}"},
-        }
-        config.write_text(json.dumps(settings))
-        command = [*self.enter("m1"), "docker-registry", "serve", str(config)]
-        # It logs each probe for a missing blob as an error.
-        null = subprocess.DEVNULL
-        with subprocess.Popen(command, stdin=null, stdout=null, stderr=null) as process:
-            try:
-                wait(lambda: self.curl(f"http://127.0.0.1:{PEER_PORT}/v2/"), 30)
-                yield
-            finally:
-                process.kill()
+        with docker_registry(self.enter("m1"), directory):
+            yield
+
+
+@contextlib.contextmanager
+def docker_registry(enter: list[str], directory: Path) -> Iterator[None]:
+    """Runs docker-registry in the network namespace that the prefix `enter` selects."""
+    directory.mkdir(exist_ok=True)
+    config = directory / "config.yml"
+    settings = {
+        "version": "0.1",
+        "log": {"level": "error", "accesslog": {"disabled": True}},
+        "storage": {"filesystem": {"rootdirectory": str(directory)}},
+        "http": {"addr": f":{PEER_PORT}"},
+    }
+    config.write_text(json.dumps(settings))
+    command = [*enter, "docker-registry", "serve", str(config)]
+    # It logs each probe for a missing blob as an error.
+    null = subprocess.DEVNULL
+    with subprocess.Popen(command, stdin=null, stdout=null, stderr=null) as process:
+        try:
+            wait(lambda: run(*enter, *CURL, f"http://127.0.0.1:{PEER_PORT}/v2/"), 30)
+            yield
+        finally:
+            process.kill()
 
 
 def run(*command: str) -> str:

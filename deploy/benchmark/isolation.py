@@ -50,6 +50,11 @@ class Engine:
         """The client of dockerd's package: a newer one on the PATH would need buildx."""
         return (*self.environment, str(dockerd_program().parent.parent / "bin/docker"))
 
+    @property
+    def network_namespace(self) -> Path:
+        """A link to the network namespace of the running daemon."""
+        return self.directory / "netns"
+
     def import_image(self, rootfs_archive: Path, name: str) -> None:
         run(*self.client, "import", "--change", "ENV PATH=/bin", str(rootfs_archive), name)
 
@@ -57,7 +62,8 @@ class Engine:
     def started(self, *daemon: str) -> Iterator[None]:
         """Runs the daemon in new namespaces, and waits until it responds."""
         log = self.directory / "log"
-        with namespaces(log, *daemon):
+        with namespaces(log, *daemon) as init:
+            self.network_namespace.symlink_to(f"/proc/{init}/ns/net")
             try:
                 wait(lambda: run(*self.client, "version"), 60)
             except TimeoutError:
@@ -72,13 +78,13 @@ def dockerd_program() -> Path:
 
 
 @contextlib.contextmanager
-def isolated_dockerd(scratch: Path) -> Iterator[Engine]:
+def isolated_dockerd(scratch: Path, *options: str) -> Iterator[Engine]:
     """Runs dockerd with overlay2 and its default bridge network."""
     with tempfile.TemporaryDirectory(dir=scratch) as directory, cgroup(scratch.name) as parent:
         engine = Engine(Path(directory))
         storage = ("--data-root", f"{directory}/data", "--storage-driver", "overlay2")
         cgroups = ("--exec-opt", "native.cgroupdriver=cgroupfs", "--cgroup-parent", parent)
-        with engine.started(str(dockerd_program()), "-H", engine.host, *storage, *cgroups):
+        with engine.started(str(dockerd_program()), "-H", engine.host, *storage, *cgroups, *options):
             yield engine
 
 
