@@ -117,7 +117,7 @@ fn steps_and_one_off_commands_share_a_services_data(cluster: &TestCluster) -> Re
         ["service", "run", "-i", "-e", "A={{a}}", "shop_web", "sh", "-c", "cat; echo $WORD $A; exit 7"];
     let output = with_input(cluster.spawn_with_input("m1", &piped)?, b"input ".to_vec())?;
     ensure!(output.status.code() == Some(7) && output.stdout == b"input one {{a}}\n", "{output:?}");
-    cluster.shoal(&["service", "run", "-t", "--entrypoint", "test -t", "shop_web", "1"])?;
+    cluster.shoal(&["service", "run", "-t", "--entrypoint", "sh -c", "shop_web", "test -t 1"])?;
     let missing = cluster.run("m1", &["service", "run", "shop_web", "missing"])?;
     ensure!(missing.status.code() == Some(127), "{missing:?}");
 
