@@ -46,9 +46,9 @@ fn a_job_completes_in_each_slot_and_runs_anew_with_each_update() -> Result<()> {
             states(&cluster, "count")?.iter().filter(|state| state.ends_with("Running")).count(),
         )
     };
-    cluster.wait_until("two tasks run", SOON, || Ok(under_way()? == 2))?;
     let row = ["service", "ls", "--format", "{{.Mode}} {{.Replicas}}"];
-    ensure!(cluster.shoal(&row)?.starts_with("replicated job 2/2 ("), "{}", cluster.shoal(&row)?);
+    cluster
+        .wait_until("two tasks run", SOON, || Ok(cluster.shoal(&row)?.starts_with("replicated job 2/2 (")))?;
     cluster.wait_until("it ends", SOON, || {
         let runs = under_way()?;
         ensure!(runs <= 2, "{runs} tasks run at the same time");
