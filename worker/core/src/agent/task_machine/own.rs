@@ -114,9 +114,9 @@ impl TaskMachine {
         self.task.desired = self.task.desired.max(DesiredState::Shutdown);
     }
 
-    /// Notes what a shell would say of a program that could not be run, as people expect it of a single container.
+    /// Records the exit code of a program that could not be run, for the client of a standalone container or one-off task.
     pub(super) fn not_started(&mut self, code: i32) {
-        if self.is_own() {
+        if self.is_own() || self.task.spec.is_one_off() {
             self.task.status.exit = Some(ExitStatus { code, oom_killed: false });
         }
     }
