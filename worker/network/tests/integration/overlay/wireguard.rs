@@ -59,11 +59,17 @@ pub fn new_key(epoch: u64) -> NodeKey {
     NodeKey { private: PrivateKey::generate().unwrap(), epoch }
 }
 
-/// Sets a host's data path, and returns the next report.
+/// Sets a host's data path, and returns the next report. When encryption is turned off, that is the final, empty one: an audit
+/// of the previous configuration may still be running, and reports first.
 pub async fn set(host: &Host, config: DataPathConfig) -> Option<TunnelReport> {
     let mut reports = host.network().tunnel_report();
+    let is_encrypted = config.data_path.encryption.is_some();
     host.network().set_data_path(config);
-    timeout(DEADLINE, reports.changed()).await.expect("no report").unwrap();
+    if is_encrypted {
+        timeout(DEADLINE, reports.changed()).await.expect("no report").unwrap();
+    } else {
+        await_report(host, Option::is_none).await;
+    }
     reports.borrow().clone()
 }
 
