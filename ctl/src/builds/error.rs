@@ -68,6 +68,7 @@ impl BuildError {
     }
 }
 
-pub(super) fn counted(count: usize, noun: &str) -> String {
+/// Returns a count with its noun, in the singular or the plural.
+pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -8,6 +8,7 @@ mod provider;
 mod ssh;
 
 pub use error::BuildError;
+pub(crate) use error::counted;
 pub use output::Output;
 
 use crate::{commands::Session, error::CliError, output::build_progress::diagnostics};

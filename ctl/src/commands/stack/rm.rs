@@ -1,7 +1,7 @@
 //! `stack rm`.
 
 use super::{Session, rm_volumes};
-use crate::{args::stack::RmArgs, commands::several::Refusals, error::CliError};
+use crate::{args::stack::RmArgs, builds::counted, commands::several::Refusals, error::CliError};
 use proto::wire::{GetStackRequest, RemoveStackRequest, RemoveStackResponse, Stack};
 use std::time::Duration;
 use tonic::Code;
@@ -54,13 +54,24 @@ pub async fn run(session: &Session, args: RmArgs) -> Result<(), CliError> {
     refusals.finish()
 }
 
-/// What is still there of a stack.
+/// Describes the remaining objects of a stack.
 fn left_words(stack: &Stack) -> String {
     let name = stack.spec.as_ref().map_or(stack.id.as_str(), |spec| &spec.name);
     format!(
-        "shoal: stack {name} still has {} services with stopping tasks and {} networks; waiting (Ctrl-C stops waiting; \
+        "shoal: stack {name} still has {} with stopping tasks and {}; waiting (Ctrl-C stops waiting; \
          removal continues in the background)",
-        stack.service_ids.len(),
-        stack.network_ids.len()
+        counted(stack.service_ids.len(), "service"),
+        counted(stack.network_ids.len(), "network")
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_remaining_object_is_singular() {
+        let text = left_words(&Stack { service_ids: vec!["a".into()], ..Default::default() });
+        assert!(text.contains("has 1 service with stopping tasks and 0 networks;"), "{text}");
+    }
 }
