@@ -25,7 +25,7 @@ const LISTENING_PATIENCE: Duration = Duration::from_secs(10);
 /// is lost is nothing that its sender is not prepared for.
 const BINDING_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Returns the time after which a container without probes fails if it listens on no port of its routes; `None` is no limit.
+/// Returns the time after which a container fails if it listens on no port of its routes; `None` is no limit.
 pub fn route_deadline(spec: &ServiceSpec) -> Option<Duration> {
     let deadline = spec.update.progress_deadline;
     (!deadline.is_zero()).then_some(deadline)

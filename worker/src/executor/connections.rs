@@ -67,6 +67,8 @@ async fn listening(node: &Node, task: &Task) -> Result<(), PortError> {
     };
     let (ports, begun) = (awaited_ports(&task.spec), Instant::now());
     let routed = task.spec.route_ports();
+    // A passing probe replaces the wait for the other ports.
+    let is_probed = task.status.health.is_some();
     loop {
         let listeners = Listeners::of(&container).await?;
         let is_over = |port: &PublishedPort| begun.elapsed() >= patience(port);
@@ -75,7 +77,7 @@ async fn listening(node: &Node, task: &Task) -> Result<(), PortError> {
             ports => ports.iter().all(|port| listeners.on(target(port)).is_some() || is_over(port)),
         };
         let is_routable = routed.is_empty() || routed.iter().any(|port| listeners.accepts_tcp(port.get()));
-        if is_heard && is_routable {
+        if (is_probed || is_heard) && is_routable {
             return Ok(());
         }
         // Clients wait as well: it is noticed late by an eighth of the time that it took.

@@ -293,6 +293,9 @@ impl TaskMachine {
                     continue;
                 }
                 (Step::Start, Work::Started { pid }) => self.await_listening(pid, now),
+                (Step::Start, Work::Probing { pid }) if self.probing.is_passing => {
+                    self.await_listening(pid, now)
+                }
                 (Step::Start, Work::Awaiting { pid, until }) if now.elapsed >= until => {
                     self.listening_timed_out(pid, now);
                     continue;

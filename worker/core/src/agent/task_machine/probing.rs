@@ -11,6 +11,8 @@ pub(super) struct Probing {
     pub has_probes: bool,
     /// Whether they were asked for since this agent began.
     asked: bool,
+    /// Whether the latest result since the agent started is a pass.
+    pub is_passing: bool,
     /// Why it has to be replaced, if it has to.
     pub unhealthy: Option<String>,
 }
@@ -38,7 +40,7 @@ impl TaskMachine {
         self.may_run() && self.probing.unhealthy.is_some()
     }
 
-    /// Takes what its probes say.
+    /// Applies a result of the probes.
     pub(super) fn found(&mut self, found: Finding, now: Now) {
         if !self.may_run() {
             return;
@@ -48,10 +50,17 @@ impl TaskMachine {
         }
         self.probing.unhealthy = self.probing.unhealthy.take().or(found.unhealthy);
         let ready = found.ready && self.probing.unhealthy.is_none();
+        self.probing.is_passing = ready;
         let serial = self.task.status.health.as_ref().map_or(1, |health| health.serial + 1);
         self.task.status.health =
             Some(Box::new(HealthStatus { serial, ready, message: found.message.clone() }));
         match self.work {
+            // `proceed` starts the wait for the route's port.
+            Work::Probing { .. } if ready && self.task.spec.is_routed() => {}
+            Work::Awaiting { pid, .. } if self.probing.has_probes && !ready => {
+                self.work = Work::Probing { pid };
+                self.set_message(found.message, None);
+            }
             Work::Probing { pid } if ready => self.runs(pid, "started", now),
             Work::Probing { .. } if !found.message.is_empty() => self.set_message(found.message, None),
             _ => {}

@@ -10,7 +10,11 @@ fn found(ready: bool, unhealthy: Option<&str>) -> Outcome {
 
 /// An agent whose task 1 was started and is being probed.
 fn probing() -> Agent {
-    let mut agent = agent_with(vec![task(1, DesiredState::Running)]);
+    probing_task(task(1, DesiredState::Running))
+}
+
+fn probing_task(assigned: Task) -> Agent {
+    let mut agent = agent_with(vec![assigned]);
     agent.handle(step(1, Outcome::Prepared), at(10));
     let actions = done(agent.handle(step(1, Outcome::Started { pid: 99, has_probes: true }), at(20)));
     assert!(matches!(&actions[..], [Action::Probe(task)] if task.id == id(1)), "{actions:?}");
@@ -79,4 +83,42 @@ fn after_a_restart_it_is_probed_again_and_runs_on_meanwhile() {
     let actions = done(actions);
     assert!(matches!(&actions[..], [Action::Probe(task)] if !task.status.is_ready()), "{actions:?}");
     assert_eq!((status(&agent, 1).state, ready_and_serial(&agent)), (TaskState::Running, Some((false, 2))));
+}
+
+/// Returns an agent whose routed task 1 has passed its probe, and has 3 s to listen.
+fn awaiting_route() -> Agent {
+    let mut routed = task(1, DesiredState::Running);
+    let spec = Arc::make_mut(&mut routed.spec);
+    spec.update.progress_deadline = Duration::from_secs(3);
+    let action = proto::model::RouteAction::Forward(8000.try_into().unwrap());
+    spec.routes = vec![proto::model::Route { action, ..proto::testing::sample(proto::testing::route()) }];
+    let mut agent = probing_task(routed);
+    let actions = done(agent.handle(step(1, found(true, None)), at(1000)));
+    assert!(matches!(actions[..], [Action::AwaitListening(_)]), "{actions:?}");
+    agent
+}
+
+#[test]
+fn a_passing_probe_does_not_hide_a_wrong_route_port() {
+    let mut agent = awaiting_route();
+    assert_eq!(done(agent.handle(Event::Tick, at(4000))), [Action::Stop(id(1))]);
+    agent.handle(step(1, exited(0)), at(4001));
+    let failed = status(&agent, 1);
+    assert_eq!((failed.state, failed.reason), (TaskState::Failed, Some(TaskReason::NotListening)));
+}
+
+#[test]
+fn a_routed_task_needs_its_probe_and_its_port_only_to_start() {
+    let mut agent = awaiting_route();
+    agent.handle(step(1, found(false, None)), at(1100));
+    agent.handle(step(1, Outcome::Listening), at(1200));
+    assert_eq!(status(&agent, 1).state, TaskState::Starting);
+    agent.handle(step(1, found(true, None)), at(1300));
+    agent.handle(step(1, Outcome::Listening), at(1400));
+
+    let known = agent.task(id(1)).unwrap().clone();
+    let containers = BTreeMap::from([(id(1), RecoveredContainer::Running { pid: 99, has_probes: true })]);
+    let (mut agent, _) = Agent::recover(vec![known], &BTreeSet::new(), containers, at(2000));
+    assert_eq!(done(agent.handle(step(1, found(true, None)), at(9000))), []);
+    assert_eq!((status(&agent, 1).state, status(&agent, 1).is_ready()), (TaskState::Running, true));
 }
