@@ -11,7 +11,7 @@ use std::{
     cell::Cell,
     collections::BTreeMap,
     fs::File,
-    io::{self, BufWriter, Read, Write},
+    io::{self, BufWriter, Read, Seek, Write},
     os::unix::fs::FileExt,
     path::Path,
     sync::Arc,
@@ -32,6 +32,8 @@ const MAX_LINKS: usize = 40;
 const TYPE_MASK: u32 = 0o170_000;
 const FIFO: u32 = 0o010_000;
 const DIRECTORY: u32 = 0o040_000;
+const CHAR_DEVICE: u32 = 0o020_000;
+const BLOCK_DEVICE: u32 = 0o060_000;
 const FILE: u32 = 0o100_000;
 const SYMLINK: u32 = 0o120_000;
 
@@ -191,6 +193,40 @@ impl Context for ArchiveContext {
 
     fn read(&self, path: &[u8]) -> io::Result<Box<dyn Read + Send>> {
         Ok(Box::new(self.open_listed(path)?))
+    }
+}
+
+/// The entries of an archive that an [`ArchiveContext`] omits or lists as copies.
+#[derive(Debug, Default)]
+pub struct SpecialFiles {
+    /// The target of each hard link, by path.
+    pub hard_links: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Each device, with its major and minor number.
+    pub devices: Vec<(BuildFile, u32, u32)>,
+}
+
+impl SpecialFiles {
+    /// Reads the headers of a builder's plain archive, from its start. Blocks.
+    pub fn read(mut archive: impl Read + Seek) -> io::Result<Self> {
+        archive.rewind()?;
+        let (mut archive, mut special) = (tar::Archive::new(archive), Self::default());
+        for entry in archive.entries_with_seek()? {
+            let entry = entry?;
+            let (path, header) = (normalize(&entry.path_bytes())?, entry.header());
+            let kind = match header.entry_type() {
+                EntryType::Char => CHAR_DEVICE,
+                EntryType::Block => BLOCK_DEVICE,
+                EntryType::Link => {
+                    special.hard_links.insert(path, normalize(&entry.link_name_bytes().unwrap_or_default())?);
+                    continue;
+                }
+                _ => continue,
+            };
+            let (mode, modified_at) = (kind | (header.mode()? & 0o7777), header.mtime()? as i64);
+            let (major, minor) = (header.device_major()?.unwrap_or(0), header.device_minor()?.unwrap_or(0));
+            special.devices.push((BuildFile { path, mode, modified_at, ..Default::default() }, major, minor));
+        }
+        Ok(special)
     }
 }
 

@@ -9,7 +9,7 @@ mod queries;
 mod session;
 mod stamp;
 
-pub use archive::{ArchiveContext, MAX_ARCHIVE_BYTES};
+pub use archive::{ArchiveContext, MAX_ARCHIVE_BYTES, SpecialFiles};
 pub use compression::{HEADER_BYTES, is_archive};
 pub use directory::DirectoryContext;
 pub use error::ContextError;

@@ -5,7 +5,7 @@ use crate::{commands::Session, error::CliError};
 use std::{
     fs::{self, File},
     io::{self, BufReader, Seek},
-    path::{Path, PathBuf},
+    path::{Component, Path, PathBuf},
 };
 
 /// A destination for the files of the target stage.
@@ -63,6 +63,79 @@ fn unpack(mut archive: File, directory: &Path) -> io::Result<()> {
         }
     }
     archive.rewind()?;
-    let unpacked = tar::Archive::new(BufReader::new(archive)).unpack(directory);
+    let unpacked = unpack_entries(archive, &directory);
     unpacked.map_err(|error| io::Error::new(error.kind(), proto::error_chain::compact_chain(&error)))
+}
+
+fn unpack_entries(archive: File, directory: &Path) -> io::Result<()> {
+    let mut archive = tar::Archive::new(BufReader::new(archive));
+    let mut directories = Vec::new();
+    for entry in archive.entries()? {
+        let mut entry = entry?;
+        let kind = entry.header().entry_type();
+        if kind.is_dir() {
+            directories.push(entry);
+        } else if entry.unpack_in(directory)?
+            && matches!(kind, tar::EntryType::Fifo | tar::EntryType::Char | tar::EntryType::Block)
+        {
+            // The tar crate has validated the path, and written an empty file there.
+            let name: PathBuf =
+                entry.path()?.components().filter(|part| matches!(part, Component::Normal(_))).collect();
+            let path = directory.join(&name);
+            fs::remove_file(&path)?;
+            create_node(&path, entry.header()).map_err(|error| {
+                let message = format!("cannot create the device or FIFO {name:?}: {error}; use type=tar");
+                io::Error::new(error.kind(), message)
+            })?;
+        }
+    }
+    // A directory may be read-only, so it gets its mode after its content.
+    for mut entry in directories.into_iter().rev() {
+        entry.unpack_in(directory)?;
+    }
+    Ok(())
+}
+
+/// Creates a device or a FIFO.
+#[cfg(target_os = "linux")]
+fn create_node(path: &Path, header: &tar::Header) -> io::Result<()> {
+    use rustix::fs::{CWD, FileType, Mode, makedev, mknodat};
+    use std::os::unix::fs::PermissionsExt;
+
+    let kind = match header.entry_type() {
+        tar::EntryType::Char => FileType::CharacterDevice,
+        tar::EntryType::Block => FileType::BlockDevice,
+        _ => FileType::Fifo,
+    };
+    let device = makedev(header.device_major()?.unwrap_or(0), header.device_minor()?.unwrap_or(0));
+    mknodat(CWD, path, kind, Mode::empty(), device)?;
+    fs::set_permissions(path, fs::Permissions::from_mode(header.mode()? & 0o777))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn create_node(_: &Path, _: &tar::Header) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::MetadataExt;
+
+    #[test]
+    fn a_fifo_is_created_and_replaced() {
+        let mut header = tar::Header::new_ustar();
+        header.set_entry_type(tar::EntryType::Fifo);
+        header.set_mode(0o4662);
+        header.set_size(0);
+        header.set_device_major(0).unwrap();
+        header.set_device_minor(0).unwrap();
+        let mut archive = tar::Builder::new(tempfile::tempfile().unwrap());
+        archive.append_data(&mut header, "run/pipe", io::empty()).unwrap();
+        let (archive, directory) = (archive.into_inner().unwrap(), tempfile::tempdir().unwrap());
+        for _ in 0..2 {
+            unpack(archive.try_clone().unwrap(), directory.path()).unwrap();
+            assert_eq!(fs::metadata(directory.path().join("run/pipe")).unwrap().mode(), 0o010_662);
+        }
+    }
 }

@@ -192,6 +192,10 @@ fn clients_with_buildx_build() -> Result<()> {
     }
     let exported = project.run("cat ../out/a/b ../out/a.txt && tar -xOf ../out.tar a/b")?;
     ensure!(exported == "shoal".repeat(3), "{exported}");
+    let special = "printf 'FROM test:1\\nRUN mkdir /o && cd /o && echo x >a && busybox ln a b && busybox mkfifo p\\n\
+                   FROM scratch\\nCOPY --from=0 /o /\\n'";
+    project.run(&format!("{special} | docker build --output ../special -"))?;
+    project.run("cd ../special && test -s b && test a -ef b && test -p p")?;
     let checked = project.expect(false, "printf 'FROM test:1\\nCPOY a b\\n' | docker build --check -")?;
     ensure!(checked.contains("Dockerfile:2:1"), "{checked}");
 

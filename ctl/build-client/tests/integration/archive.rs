@@ -137,3 +137,21 @@ fn any_sequence_of_entries_gives_an_error_or_a_valid_listing() {
         }
     }
 }
+
+#[test]
+fn special_files_are_the_devices_and_hard_links() {
+    let mut device = Header::new_ustar();
+    device.set_path("null").unwrap();
+    device.set_entry_type(Char);
+    device.set_mode(0o666);
+    device.set_size(0);
+    device.set_device_major(1).unwrap();
+    device.set_device_minor(3).unwrap();
+    device.set_cksum();
+    let archive =
+        [device.as_bytes().to_vec(), tar(&[(Regular, "a", "content"), (Link, "b", "./a")])].concat();
+    let special = build_client::SpecialFiles::read(std::io::Cursor::new(archive)).unwrap();
+    assert_eq!(Vec::from_iter(special.hard_links), [(b"b".to_vec(), b"a".to_vec())]);
+    let (file, major, minor) = &special.devices[0];
+    assert_eq!((file.mode, *major, *minor), (0o020_666, 1, 3));
+}

@@ -1,7 +1,7 @@
 //! Sends the files of `build --output` to the client, over `FileSend.DiffCopy`.
 
 use super::{lock, session::Session};
-use build_client::{ArchiveContext, Context};
+use build_client::{ArchiveContext, Context, SpecialFiles};
 use docker_core::build::{
     FileOutput,
     buildkit::{BytesMessage, Packet, Stat},
@@ -91,14 +91,15 @@ async fn send_tar(session: &Session, headers: Headers, archive: File) -> Result<
 fn list(archive: File, spool_directory: &Path) -> io::Result<(ArchiveContext, Vec<Stat>)> {
     let mut room = Room::on(spool_directory);
     let mut reserve = |bytes| room.take(bytes, 0).map_err(io::Error::other);
-    let content = ArchiveContext::read_within(BufReader::new(archive), spool_directory, &mut reserve)
+    let content = ArchiveContext::read_within(BufReader::new(&archive), spool_directory, &mut reserve)
         .map_err(io::Error::other)?;
     let mut listed = Vec::new();
     content.list(&mut |file| {
         listed.push(file);
         Ok(())
     })?;
-    Ok((content, files::listing(listed)))
+    let special = SpecialFiles::read(archive)?;
+    Ok((content, files::listing(listed, special.devices, &special.hard_links)))
 }
 
 async fn send_directory(

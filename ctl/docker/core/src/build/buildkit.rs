@@ -374,6 +374,10 @@ pub struct Stat {
     pub modified_at_ns: i64,
     #[prost(bytes = "vec", tag = "7")]
     pub link_target: Vec<u8>,
+    #[prost(int64, tag = "8")]
+    pub device_major: i64,
+    #[prost(int64, tag = "9")]
+    pub device_minor: i64,
     #[prost(btree_map = "string, bytes", tag = "10")]
     pub xattrs: BTreeMap<String, Vec<u8>>,
 }

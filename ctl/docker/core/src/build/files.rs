@@ -3,14 +3,16 @@
 use super::buildkit::Stat;
 use proto::wire::BuildFile;
 use sha2::{Digest, Sha256};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// Bits of Go's `fs.FileMode`.
 const GO_DIRECTORY: u32 = 1 << 31;
 const GO_SYMLINK: u32 = 1 << 27;
 const GO_FIFO: u32 = 1 << 25;
+const GO_DEVICE: u32 = 1 << 26;
+const GO_CHARACTER: u32 = 1 << 21;
 /// Devices, sockets and irregular files.
-const GO_SPECIAL: u32 = (1 << 26) | (1 << 24) | (1 << 21) | (1 << 19);
+const GO_SPECIAL: u32 = GO_DEVICE | (1 << 24) | GO_CHARACTER | (1 << 19);
 /// Setuid, setgid and sticky, each with its bit in `st_mode`.
 const GO_PERMISSIONS: [(u32, u32); 3] = [(1 << 23, 0o4000), (1 << 22, 0o2000), (1 << 20, 0o1000)];
 
@@ -18,6 +20,8 @@ const TYPE_MASK: u32 = 0o170_000;
 const REGULAR: u32 = 0o100_000;
 const SYMLINK: u32 = 0o120_000;
 const DIRECTORY: u32 = 0o040_000;
+const CHAR_DEVICE: u32 = 0o020_000;
+const BLOCK_DEVICE: u32 = 0o060_000;
 const FIFO: u32 = 0o010_000;
 
 const SYMLINKS_MAX: usize = 40;
@@ -55,10 +59,31 @@ pub fn build_file(stat: Stat) -> Option<BuildFile> {
 }
 
 /// Converts files to the listing for a client, which requires each directory to be followed directly by its content.
-pub fn listing(mut files: Vec<BuildFile>) -> Vec<Stat> {
+/// Devices have their major and minor numbers. `hard_links` has the target of each of the `files` that is a hard link.
+pub fn listing(
+    files: Vec<BuildFile>,
+    devices: Vec<(BuildFile, u32, u32)>,
+    hard_links: &BTreeMap<Vec<u8>, Vec<u8>>,
+) -> Vec<Stat> {
+    let devices = devices.into_iter().map(|(file, major, minor)| Stat {
+        device_major: major.into(),
+        device_minor: minor.into(),
+        ..to_stat(file)
+    });
+    let mut stats: Vec<Stat> = files.into_iter().map(to_stat).chain(devices).collect();
     let is_separator = |byte: &u8| *byte == b'/';
-    files.sort_by(|a, b| a.path.split(is_separator).cmp(b.path.split(is_separator)));
-    files.into_iter().map(to_stat).collect()
+    stats.sort_by(|a, b| a.path.split(is_separator).cmp(b.path.split(is_separator)));
+    // The client rejects a link to a later entry, so the first path of each file has the content.
+    let mut first_paths: HashMap<Vec<u8>, Option<Vec<u8>>> =
+        hard_links.values().map(|target| (target.clone(), None)).collect();
+    for stat in &mut stats {
+        match first_paths.get_mut(hard_links.get(&stat.path).unwrap_or(&stat.path).as_slice()) {
+            Some(Some(first)) => stat.link_target.clone_from(first),
+            Some(first) => *first = Some(stat.path.clone()),
+            None => {}
+        }
+    }
+    stats
 }
 
 fn to_stat(file: BuildFile) -> Stat {
@@ -66,6 +91,8 @@ fn to_stat(file: BuildFile) -> Stat {
         DIRECTORY => GO_DIRECTORY,
         SYMLINK => GO_SYMLINK,
         FIFO => GO_FIFO,
+        CHAR_DEVICE => GO_DEVICE | GO_CHARACTER,
+        BLOCK_DEVICE => GO_DEVICE,
         _ => 0,
     };
     let special: u32 =
@@ -77,6 +104,7 @@ fn to_stat(file: BuildFile) -> Stat {
         modified_at_ns: file.modified_at.saturating_mul(SECOND_NS).saturating_add(file.modified_nanos.into()),
         link_target: file.link_target,
         xattrs: file.xattrs.into_iter().collect(),
+        ..Default::default()
     }
 }
 
@@ -224,7 +252,23 @@ mod tests {
             Stat { modified_at_ns: SECOND_NS + 7, ..stat("a/b", (1 << 23) | 0o755, "") },
             Stat { size: 0, ..stat("a.txt", GO_SYMLINK | 0o777, "a/b") },
         ];
-        assert_eq!(listing(expected.iter().rev().cloned().filter_map(build_file).collect()), expected);
+        let files = expected.iter().rev().cloned().filter_map(build_file).collect();
+        assert_eq!(listing(files, Vec::new(), &BTreeMap::new()), expected);
+    }
+
+    #[test]
+    fn a_listing_has_devices_and_hard_links_to_earlier_files() {
+        let file = |path: &str, mode: u32| BuildFile {
+            path: path.into(),
+            mode,
+            size_bytes: 5,
+            ..Default::default()
+        };
+        let (files, devices) =
+            (vec![file("c", REGULAR), file("a", REGULAR)], vec![(file("b", CHAR_DEVICE), 1, 3)]);
+        let links = BTreeMap::from([(b"a".to_vec(), b"c".to_vec())]);
+        let device = Stat { device_major: 1, device_minor: 3, ..stat("b", GO_DEVICE | GO_CHARACTER, "") };
+        assert_eq!(listing(files, devices, &links), [stat("a", 0, ""), device, stat("c", 0, "a")]);
     }
 
     #[test]
