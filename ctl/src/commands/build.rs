@@ -41,7 +41,7 @@ pub async fn run(session: &Session, args: BuildArgs) -> Result<(), CliError> {
             return Err(BuildError::Canceled.into());
         }
     };
-    for result in results {
+    for result in results.into_iter().filter(|result| !result.image_id.is_empty()) {
         if let Some(path) = &args.iidfile {
             fs::write(path, &result.image_id).map_err(|cause| id_file_error(path, cause))?;
         }
@@ -130,6 +130,9 @@ fn input(args: &BuildArgs) -> Result<(BuildInput, ProgressMode, Vec<Output>), Pr
     let outputs = problems.take_all("--output", args.outputs.iter().map(|text| parse::output(text)));
     if outputs.contains(&Output::Stdout) && io::stdout().is_terminal() {
         problems.add("--output", "cannot write an archive to a terminal: redirect stdout, or add dest=FILE");
+    }
+    if args.iidfile.is_some() && !outputs.is_empty() && args.tags.is_empty() {
+        problems.add("--iidfile", "--output without --tag creates no image: add --tag, or omit --iidfile");
     }
     problems.finish((input, progress, outputs))
 }

@@ -191,6 +191,14 @@ fn records_that_stages_share_stay_valid() -> Result<()> {
         let time = fs::read_to_string(output.join("time"))?;
         assert!(time.contains(&format!("00:00:00.00{commit}")), "{time}");
     }
+
+    // Without a tag, an output creates no image.
+    write_context(&cluster, &[("seed", "untagged")])?;
+    let images = cluster.shoal(&["image", "ls", "-aq"])?;
+    let (from, to) = (context.display().to_string(), output.display().to_string());
+    assert_eq!(cluster.shoal(&["build", "-q", "-o", &to, &from])?, "");
+    assert!(fs::read_to_string(output.join("link"))?.starts_with("untagged"));
+    assert_eq!(cluster.shoal(&["image", "ls", "-aq"])?.lines().count(), images.lines().count());
     cluster.finish()
 }
 

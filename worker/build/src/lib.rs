@@ -96,7 +96,8 @@ impl Builder {
     }
 
     /// Runs a build. It ends when the client goes away, and must not be dropped before.
-    pub async fn build(&self, job: Job) -> Result<Built, BuildError> {
+    /// A build that exports files creates an image only if it has a name for it.
+    pub async fn build(&self, job: Job) -> Result<Option<Built>, BuildError> {
         let built = Box::pin(solve::build(self.cache.clone(), job)).await;
         let (builder, saving) = (self.clone(), self.saving.clone().read_owned().await);
         // The steps that succeeded are kept even if the build failed.

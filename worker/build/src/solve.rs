@@ -95,7 +95,7 @@ pub(crate) struct Solver<'a> {
     pub stages: Vec<watch::Sender<Option<Snapshot>>>,
 }
 
-pub(crate) async fn build(cache: Arc<Cache>, job: Job) -> Result<Built, BuildError> {
+pub(crate) async fn build(cache: Arc<Cache>, job: Job) -> Result<Option<Built>, BuildError> {
     let network = match job.options.network.as_str() {
         "" | "default" => BuildNetwork::Node,
         "none" => BuildNetwork::None,
@@ -129,7 +129,7 @@ pub(crate) async fn build(cache: Arc<Cache>, job: Job) -> Result<Built, BuildErr
 }
 
 impl Build {
-    async fn run(&self) -> Result<Built, BuildError> {
+    async fn run(&self) -> Result<Option<Built>, BuildError> {
         let (plan, images) = self.plan().await?;
         let stages = plan.stages.iter().map(|_| watch::Sender::new(None)).collect();
         let solver = Solver { build: self, plan: &plan, images: &images, stages };
@@ -140,10 +140,13 @@ impl Build {
             let progress = self.job.client.step("exporting files".into()).await;
             let sent = solver.export_files(&target.snapshot).await;
             self.end_step(progress, sent.map(|()| ((), false))).await?;
+            if self.job.options.tags.is_empty() && self.job.options.repository.is_empty() {
+                return Ok(None);
+            }
         }
         let progress = self.job.client.step("exporting to image".into()).await;
         let exported = solver.export(&solved).await;
-        self.end_step(progress, exported.map(|built| (built, false))).await
+        self.end_step(progress, exported.map(|built| (Some(built), false))).await
     }
 
     /// Reports a step's result. A failure cancels the other steps.

@@ -230,7 +230,8 @@ impl Build {
         let publisher =
             Publisher { node: &self.node, store: &self.store, actor: self.requester.actor, client: &client };
         let result = match built {
-            Ok((id, source_key)) => publisher
+            Ok(None) => Ok(wire::BuildResult::default()),
+            Ok(Some((id, source_key))) => publisher
                 .publish(id, &self.names)
                 .await
                 .map(|result| wire::BuildResult { source_digest: source_key, ..result }),
@@ -239,7 +240,7 @@ impl Build {
         (result.map(|result| wire::BuildResult { node: hostname, ..result }), responses)
     }
 
-    async fn build_here(&self, client: &Client) -> Result<(ImageId, String), Status> {
+    async fn build_here(&self, client: &Client) -> Result<Option<(ImageId, String)>, Status> {
         let job = Job {
             options: self.options.clone(),
             client: client.clone(),
@@ -249,7 +250,7 @@ impl Build {
         };
         let builder = self.node.build_cache.builder().await?;
         let built = builder.build(job).await?;
-        Ok((built.id, built.source_key))
+        Ok(built.map(|built| (built.id, built.source_key)))
     }
 
     fn resolver(&self, client: &Client) -> Resolver {

@@ -48,13 +48,14 @@ pub(in crate::builds) fn failed(remote: &RemoteBuilder, status: Status) -> Statu
     }
 }
 
-/// Runs a build on another node, and copies its image into this node's store. Returns the image's ID and source key.
+/// Runs a build on another node, and copies its image into this node's store. Returns the image's ID and source key,
+/// or `None` if the build only exported files.
 pub(in crate::builds) async fn build(
     remote: &RemoteBuilder,
     options: wire::BuildOptions,
     resolver: Resolver,
     relayed: Relayed,
-) -> Result<(ImageId, String), Status> {
+) -> Result<Option<(ImageId, String)>, Status> {
     let (link, outbound) = Link::new(resolver.store.clone(), resolver.node.distribution.handle());
     let _close = link.close_on_drop();
     link.send(request(build_request::Kind::Start(options))).await?;
@@ -140,17 +141,20 @@ async fn receive_image(
     link: &Link,
     resolver: &Resolver,
     remote: &RemoteBuilder,
-) -> Result<(ImageId, String), Status> {
+) -> Result<Option<(ImageId, String)>, Status> {
     let result = result.await.map_err(|_| unexpected())?;
+    if result.image_id.is_empty() {
+        return Ok(None);
+    }
     let id = ImageId(parse_digest(&result.image_id)?);
     if resolver.store.resolve(&id.to_string()).await.map_err(|error| of_store(&error))?.is_some() {
-        return Ok((id, result.source_digest));
+        return Ok(Some((id, result.source_digest)));
     }
     let manifest = link.query_manifest(relay_query::Kind::Describe(result.digest), None).await?;
     let progress = resolver.client.step(format!("receiving the image from {}", remote.hostname)).await;
     let report = |name: &str, current: u64, total: u64| progress.transfer(name, current, total);
     let pulled = link.pull(manifest, PullNames::None, &report).await;
-    Ok((publish::end(progress, pulled).await?.id, result.source_digest))
+    Ok(Some((publish::end(progress, pulled).await?.id, result.source_digest)))
 }
 
 fn request(kind: build_request::Kind) -> relay_message::Kind {

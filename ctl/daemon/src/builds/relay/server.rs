@@ -112,7 +112,7 @@ async fn build(
     let store = images.store.clone();
     let job = Job { options, client, store: store.clone(), runner, images: Arc::new(images) };
     let builder = node.build_cache.builder().await?;
-    let built = builder.build(job).await?;
+    let Some(built) = builder.build(job).await? else { return Ok(wire::BuildResult::default()) };
     let (image_id, name) = (built.id.to_string(), relayed_name(built.manifest));
     store.tag(&image_id, &name).await.map_err(|error| of_store(&error))?;
     Ok(wire::BuildResult {

@@ -124,6 +124,12 @@ fn read_outputs(spec: &mut BuildSpec, solve: &SolveRequest) -> Result<(), SpecEr
     if solve.exporters.is_empty() && !solve.exporter.is_empty() {
         spec.export(0, &solve.exporter, &solve.exporter_attributes)?;
     }
+    if spec.options.export_files
+        && spec.options.tags.is_empty()
+        && solve.exporters.iter().any(|exporter| exporter.kind == "moby")
+    {
+        return Err(SpecError("an image needs a name if the build also exports files: add --tag".into()));
+    }
     let Some(cache) = &solve.cache else { return Ok(()) };
     if !cache.imports.is_empty() {
         spec.warnings.push(CACHE_IMPORT.into());
@@ -195,6 +201,11 @@ fn remote_context(name: &str, value: &str, options: &Options) -> Result<Remote, 
         return Ok(Remote::Image(image.to_owned()));
     }
     if let Some(image) = value.strip_prefix("input:").and_then(|input| linked_image(input, options)) {
+        if image.is_empty() {
+            return Err(SpecError(format!(
+                "build context {name:?} is a bake target that only exports files: add a tag and the output type=docker to it"
+            )));
+        }
         return Ok(Remote::Image(image));
     }
     if is_url(value) {
@@ -216,11 +227,10 @@ fn linked_image(input: &str, options: &Options) -> Option<String> {
 /// Returns the result of `LLBBridge.Solve` for a built image.
 pub fn gateway_result(built: &BuildResult) -> GatewayResult {
     let linked = json!({ LINKED_IMAGE: built.image_id }).to_string().into_bytes();
+    // Clients take an empty ID for a missing result.
+    let id = if built.image_id.is_empty() { "files" } else { built.image_id.as_str() };
     GatewayResult {
-        reference: Some(Reference {
-            id: built.image_id.clone(),
-            definition: Some(image_graph(&built.image_id)),
-        }),
+        reference: Some(Reference { id: id.to_owned(), definition: Some(image_graph(id)) }),
         metadata: [(LINKED_METADATA.to_owned(), linked)].into(),
     }
 }

@@ -53,6 +53,7 @@ impl TextLog {
     pub fn succeed(self, built: &BuildResult) -> Vec<Value> {
         let id = json!({"ID": built.image_id});
         match self.format {
+            _ if built.image_id.is_empty() => Vec::new(),
             ProgressFormat::BuildKit => vec![json!({"id": "moby.image.id", "aux": id})],
             ProgressFormat::Quiet => vec![stream(built.image_id.clone())],
             ProgressFormat::Text => {
