@@ -54,9 +54,12 @@ impl TaskMachine {
         let serial = self.task.status.health.as_ref().map_or(1, |health| health.serial + 1);
         self.task.status.health =
             Some(Box::new(HealthStatus { serial, ready, message: found.message.clone() }));
+        // Another runtime may have its own network stack, whose sockets the node cannot see.
+        let awaits_port =
+            self.task.spec.is_routed() && self.task.spec.task.container.confinement.runtime.is_none();
         match self.work {
             // `proceed` starts the wait for the route's port.
-            Work::Probing { .. } if ready && self.task.spec.is_routed() => {}
+            Work::Probing { .. } if ready && awaits_port => {}
             Work::Awaiting { pid, .. } if self.probing.has_probes && !ready => {
                 self.work = Work::Probing { pid };
                 self.set_message(found.message, None);

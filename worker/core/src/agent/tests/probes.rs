@@ -122,3 +122,13 @@ fn a_routed_task_needs_its_probe_and_its_port_only_to_start() {
     assert_eq!(done(agent.handle(step(1, found(true, None)), at(9000))), []);
     assert_eq!((status(&agent, 1).state, status(&agent, 1).is_ready()), (TaskState::Running, true));
 }
+
+#[test]
+fn a_probe_suffices_with_another_runtime() {
+    let mut sandboxed = task(1, DesiredState::Running);
+    sandboxed.spec = awaiting_route().task(id(1)).unwrap().spec.clone();
+    Arc::make_mut(&mut sandboxed.spec).task.container.confinement.runtime = Some("runsc".to_owned());
+    let mut agent = probing_task(sandboxed);
+    agent.handle(step(1, found(true, None)), at(1000));
+    assert_eq!(status(&agent, 1).state, TaskState::Running);
+}
