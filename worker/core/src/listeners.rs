@@ -25,6 +25,12 @@ const LISTENING_PATIENCE: Duration = Duration::from_secs(10);
 /// is lost is nothing that its sender is not prepared for.
 const BINDING_PATIENCE: Duration = Duration::from_secs(1);
 
+/// Returns whether a task must listen on a route's port. Another runtime may have its own network stack, whose sockets the node
+/// cannot see.
+pub fn requires_route_port(spec: &ServiceSpec) -> bool {
+    spec.is_routed() && spec.task.container.confinement.runtime.is_none()
+}
+
 /// Returns the time after which a container fails if it listens on no port of its routes; `None` is no limit.
 pub fn route_deadline(spec: &ServiceSpec) -> Option<Duration> {
     let deadline = spec.update.progress_deadline;

@@ -1,7 +1,7 @@
 //! What a held task's probes lead to.
 
 use super::{Action, Now, TaskMachine, Work};
-use crate::health::Finding;
+use crate::{health::Finding, listeners::requires_route_port};
 use proto::model::{DesiredState, HealthStatus, TaskState};
 
 /// How a held task's probes stand.
@@ -54,12 +54,9 @@ impl TaskMachine {
         let serial = self.task.status.health.as_ref().map_or(1, |health| health.serial + 1);
         self.task.status.health =
             Some(Box::new(HealthStatus { serial, ready, message: found.message.clone() }));
-        // Another runtime may have its own network stack, whose sockets the node cannot see.
-        let awaits_port =
-            self.task.spec.is_routed() && self.task.spec.task.container.confinement.runtime.is_none();
         match self.work {
             // `proceed` starts the wait for the route's port.
-            Work::Probing { .. } if ready && awaits_port => {}
+            Work::Probing { .. } if ready && requires_route_port(&self.task.spec) => {}
             Work::Awaiting { pid, .. } if self.probing.has_probes && !ready => {
                 self.work = Work::Probing { pid };
                 self.set_message(found.message, None);

@@ -19,8 +19,8 @@ impl TaskMachine {
 
     pub(super) fn await_listening(&mut self, pid: u32, now: Now) -> Action {
         let spec = &self.task.spec;
-        let reason = spec.is_routed().then_some(TaskReason::NotListening);
-        let timeout = listeners::route_deadline(spec).filter(|_| spec.is_routed());
+        let reason = listeners::requires_route_port(spec).then_some(TaskReason::NotListening);
+        let timeout = listeners::route_deadline(spec).filter(|_| listeners::requires_route_port(spec));
         let timeout = timeout.unwrap_or_else(|| listeners::longest_patience(&listeners::awaited_ports(spec)));
         self.work = Work::Awaiting { pid, until: now.elapsed.saturating_add(timeout) };
         self.set_message(self.unheard(), reason);
@@ -29,7 +29,7 @@ impl TaskMachine {
 
     /// Handles the timeout of the wait for a listener. A routed task fails, because it would get requests that it cannot serve.
     pub(super) fn listening_timed_out(&mut self, pid: u32, now: Now) {
-        if !self.task.spec.is_routed() {
+        if !listeners::requires_route_port(&self.task.spec) {
             return self.runs(pid, &format!("started, though {}", self.unheard()), now);
         }
         let Some(deadline) = listeners::route_deadline(&self.task.spec) else {

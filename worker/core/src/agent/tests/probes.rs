@@ -124,10 +124,16 @@ fn a_routed_task_needs_its_probe_and_its_port_only_to_start() {
 }
 
 #[test]
-fn a_probe_suffices_with_another_runtime() {
+fn another_runtime_need_not_show_its_port() {
     let mut sandboxed = task(1, DesiredState::Running);
     sandboxed.spec = awaiting_route().task(id(1)).unwrap().spec.clone();
     Arc::make_mut(&mut sandboxed.spec).task.container.confinement.runtime = Some("runsc".to_owned());
+    let mut unprobed = agent_with(vec![sandboxed.clone()]);
+    unprobed.handle(step(1, Outcome::Prepared), at(10));
+    unprobed.handle(step(1, Outcome::Started { pid: 99, has_probes: false }), at(20));
+    unprobed.handle(Event::Tick, at(10_020));
+    assert_eq!(status(&unprobed, 1).state, TaskState::Running);
+
     let mut agent = probing_task(sandboxed);
     agent.handle(step(1, found(true, None)), at(1000));
     assert_eq!(status(&agent, 1).state, TaskState::Running);
