@@ -8,7 +8,7 @@ umask 022
 
 # Packages to build with, and those that a node needs besides.
 BUILD_PACKAGES=(gcc make libc6-dev libseccomp-dev)
-NODE_PACKAGES=(libseccomp2 nftables iproute2 ca-certificates)
+NODE_PACKAGES=(libseccomp2 nftables iproute2 ca-certificates restic)
 
 say() { printf '\n==> %s\n' "$*" >&2; }
 warn() { printf '%s: %s\n' "$(basename "$0")" "$*" >&2; }

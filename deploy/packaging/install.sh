@@ -42,6 +42,17 @@ install_deb() {
   DEBIAN_FRONTEND=noninteractive apt-get install -y -o DPkg::Lock::Timeout=120 -o Dpkg::Options::=--force-confold "$1"
 }
 
+# The packages only recommend restic, and many hosts skip recommendations.
+install_restic() {
+  if has apt-get; then
+    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends -o DPkg::Lock::Timeout=120 restic
+  elif has dnf; then
+    dnf install -y restic
+  else
+    zypper --non-interactive install restic
+  fi
+}
+
 main() {
   if has apt-get; then format=deb; elif has dnf || has zypper; then format=rpm; else format=tar; fi
   download=
@@ -76,6 +87,7 @@ main() {
     rpm) if has dnf; then dnf install -y "./$file"; else zypper --non-interactive install --allow-unsigned-rpm "./$file"; fi ;;
     tar) tar -xzf "$file" --strip-components=1 && deploy/install; return ;;
   esac
+  has restic || install_restic || echo "install.sh: cannot install restic: install version 0.14 or newer to back up volumes" >&2
   echo "Installed $(/usr/bin/shoal --version). Next: 'shoal system check', then 'shoal swarm init' for a new cluster."
 }
 
