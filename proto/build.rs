@@ -30,6 +30,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "lock",
         "plugin",
         "trust",
+        "volume_agent",
+        "volume_backups",
     ]
     .map(|name| format!("{name}.proto"));
     let descriptors = protox::compile(schemas, ["schema"])?;
@@ -42,6 +44,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Secrets must not get into a log by way of the message they came in.
     config.skip_debug([
         ".shoal.v1.BackupKeyResponse",
+        ".shoal.v1.BackupTarget",
         ".shoal.v1.BasicAuth",
         ".shoal.v1.BuildOptions",
         ".shoal.v1.BuildQuery",
@@ -59,6 +62,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ".shoal.v1.NamedBuildContext",
         ".shoal.v1.RedeemedLogin",
         ".shoal.v1.RegistryLogin",
+        ".shoal.v1.ResticRepository",
         ".shoal.v1.RestoreOptions",
         ".shoal.v1.RotateRootRequest",
         ".shoal.v1.SwarmJoinRequest",

@@ -15,6 +15,7 @@ use proto::wire::{
     inventory_client::InventoryClient, locks_client::LocksClient, manager_images_client::ManagerImagesClient,
     node_backups_client::NodeBackupsClient, node_engine_client::NodeEngineClient,
     node_local_client::NodeLocalClient, node_plugins_client::NodePluginsClient, trust_client::TrustClient,
+    volume_backups_client::VolumeBackupsClient,
 };
 use std::{
     io,
@@ -107,6 +108,11 @@ impl Client {
     /// Returns the client for the volumes and counters of all nodes.
     pub fn inventory(&self) -> InventoryClient<Channel> {
         InventoryClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client for snapshots, restores and moves of volumes.
+    pub fn volume_backups(&self) -> VolumeBackupsClient<Channel> {
+        VolumeBackupsClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// The calls about who is let into the cluster.

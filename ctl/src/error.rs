@@ -128,6 +128,9 @@ pub enum CliError {
         /// Its name.
         job: String,
     },
+    /// The user pressed Ctrl-C during an operation on volumes. The string describes its state.
+    #[error("interrupted: {0}")]
+    Canceled(String),
     /// Services of a stack did not become what was asked for.
     #[error(transparent)]
     StackNotConverged(#[from] StackNotConverged),
@@ -337,7 +340,9 @@ impl CliError {
             // As docker does, whatever the reason; scripts tell it from what the command itself ends with.
             CliError::NotRun(_) => 125,
             // As a shell says of a program that SIGINT ended.
-            CliError::Interrupted { .. } | CliError::Build(BuildError::Canceled) => 130,
+            CliError::Interrupted { .. } | CliError::Canceled(_) | CliError::Build(BuildError::Canceled) => {
+                130
+            }
             CliError::Output(OutputError(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
             _ => 1,
         }

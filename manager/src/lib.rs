@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | [`api`] | the gRPC services for users and joining nodes |
 //! | [`leader`] | the loops that run only on the leader |
+//! | [`volume_backups`] | snapshots, restores and moves of volumes |
 //! | [`dispatcher`] | sessions with the agents |
 //! | [`images`] | image distribution: the tracker, replication and publishing |
 //! | [`recovery`] | bootstrap, backups, forcing a new cluster, autolock |
@@ -23,6 +24,7 @@ pub mod leader;
 pub mod manager;
 pub mod recovery;
 pub mod rpc;
+pub mod volume_backups;
 
 pub use manager::{Manager, ManagerConfig, StartError, new_join_tokens};
 pub use recovery::stale_generation::Successor;

@@ -12,6 +12,7 @@ use crate::{
         inventory::InventoryService,
         trust::TrustService,
         users::UsersService,
+        volume_backups::VolumeBackupsService,
     },
     clock::{Clock, new_secret},
     consensus::{
@@ -37,6 +38,10 @@ use crate::{
     rpc::{
         auth_layer::{AuthLayer, NetworkAuthLayer},
         limits::Limits,
+    },
+    volume_backups::{
+        Steps, VolumeBackups,
+        bucket::{Bucket, BucketClient},
     },
 };
 use futures::{TryStreamExt, future::BoxFuture};
@@ -119,6 +124,8 @@ pub struct ManagerConfig {
     pub node_services: Routes,
     /// Supplies the blobs for backups with images.
     pub blobs: Arc<dyn backup::BlobFiles>,
+    /// Writes the cluster state to the bucket.
+    pub bucket: Arc<dyn BucketClient>,
 }
 
 /// Says why a manager could not be started.
@@ -233,7 +240,11 @@ impl Manager {
         );
         let queries = NodeQueries { hub: hub.clone(), containers: containers.clone() };
         let volumes = VolumeRefresh { store: store.clone(), queries };
+        let steps = Steps::new(store.clone(), config.credentials.clone(), images.clone());
+        let volume_backups = VolumeBackups::new(volumes.clone(), steps, clock);
+        let bucket = Bucket::new(clock, config.bucket.clone());
         let means = ControlDeps {
+            volume_backups: volume_backups.clone(),
             volumes: volumes.clone(),
             registries: config.registries.clone(),
             images: images.clone(),
@@ -293,6 +304,10 @@ impl Manager {
             )
             .add_service(IngressService::server(store.clone(), hub.clone()))
             .add_service(inventory)
+            .add_service(
+                VolumeBackupsService { backups: volume_backups.clone(), bucket: bucket.clone() }.server(),
+            )
+            .add_service(volume_backups.steps.grants.server())
             .add_service(people.server())
             .add_service(DashboardLoginService::server(store.clone()))
             .add_service(trust.server());
@@ -333,6 +348,8 @@ impl Manager {
             registries: config.registries.clone(),
             images,
             volumes,
+            volume_backups,
+            bucket,
         };
         tasks.spawn(leader.run());
         let (stop, stopped) = oneshot::channel();

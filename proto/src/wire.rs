@@ -51,6 +51,7 @@ debug_without_tokens! {
     CreateJoinTokenResponse { grant, manager_addrs }
     CreateUserResponse { user, manager_addrs }
     BackupKeyResponse {}
+    BackupTarget { url, region }
     BasicAuth { users_from }
     BuildOptions { dockerfile_name, target, platform, tags, push, stack, repository, on_cluster }
     BuildQuery { id }
@@ -64,6 +65,7 @@ debug_without_tokens! {
     LoginLink { valid_seconds }
     MetricQuery { url, query, target }
     RedeemedLogin {}
+    ResticRepository { path }
     RestoreOptions { advertise_addr, listen_addr, data_path_addr }
     RotateRootRequest { patience_ms, ca_cert_pem }
     SwarmJoinRequest { remote_addr, advertise_addr, listen_addr, data_path_addr }
@@ -83,7 +85,12 @@ macro_rules! debug_without_values {
     )*};
 }
 
-debug_without_values!(build_query::Kind, build_reply::Kind, named_build_context::Remote);
+debug_without_values!(
+    build_query::Kind,
+    build_reply::Kind,
+    named_build_context::Remote,
+    restic_repository::Location
+);
 
 #[cfg(test)]
 mod tests {

@@ -140,7 +140,7 @@ pub fn example(version: &str) -> Result<PathBuf> {
     })
 }
 
-/// Returns the archive of `example-postgres:1` or `example-redis:1`, which `make-database` creates once.
+/// Returns the archive of `example-NAME:1`, which `make-database` creates once.
 pub fn database(name: &str) -> Result<PathBuf> {
     made_once("make-database", &format!("database-{name}"), |make| make.arg(name))
 }

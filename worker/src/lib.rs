@@ -77,8 +77,11 @@ pub use standalone::{
     Join, NewContainer, PlaceError, Removal, StandaloneContainers, StandaloneError, Stop, WaitCondition,
 };
 pub use storage::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
+pub use storage::snapshots::{Restic, ResticBinary, ResticEndpoint, ResticError};
 pub use storage::usage::{container_sizes, volume_size};
-pub use storage::volumes::{NamedVolume, NamedVolumeError, NamedVolumes};
+pub use storage::volumes::{
+    NamedVolume, NamedVolumeError, NamedVolumes, StepContext, VolumeCopies, VolumeStepError,
+};
 pub use task_store::ledger_dir;
 pub use worker::{Handle, Worker, WorkerError};
 pub use worker_core::{

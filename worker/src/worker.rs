@@ -296,7 +296,11 @@ impl Worker {
             warn!(error = %Chain(&error), "plugin volumes of earlier tasks may stay mounted");
         }
         let volumes = node.volumes.clone();
-        blocking(move || volumes.remove_interrupted_imports()).await;
+        blocking(move || {
+            volumes.remove_interrupted_imports();
+            volumes.recover_commits();
+        })
+        .await;
         reopen_name_servers(&node, &tasks, &running).await;
         let of = |id: TaskId| tasks.iter().find(|task| task.id == id).cloned();
         let running = running.into_iter().filter_map(|(id, running)| Some((of(id)?, running))).collect();
@@ -363,7 +367,7 @@ impl Worker {
         let (incoming, from_managers) = mpsc::channel(MESSAGES_MAX);
         let (outcomes, from_executor) = mpsc::channel(MESSAGES_MAX);
         let mut executor = Executor::new(self.node.clone(), outcomes);
-        self.running.into_iter().for_each(|(task, running)| executor.adopt(task, running));
+        executor.adopt(self.running);
 
         // The managers are told at once.
         self.node.disks.look().await;

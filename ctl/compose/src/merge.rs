@@ -49,6 +49,7 @@ fn rule(path: &[String]) -> Rule {
     match path[..] {
         ["services", _, "command" | "entrypoint"]
         | ["services", _, "healthcheck", "test"]
+        | ["volumes", _, "x-backup", "command" | "before" | "after"]
         | ["services", _, "ulimits", _]
         | ["services", _, "build", "ulimits", _]
         | ["services", _, "environment" | "labels" | "annotations", _]

@@ -21,7 +21,7 @@ deployed. Unlike in Compose, a service without `restart` is restarted after ever
 /// A file with every section that has keys of its own. The test fails if the parser knows another one.
 const EVERY_SECTION: &str = "
 networks: {NAME: {ipam: {config: [{}]}, external: {}}}
-volumes: {NAME: {external: {}}}
+volumes: {NAME: {external: {}, x-backup: {}}}
 secrets: {NAME: {external: {}}}
 configs: {NAME: {external: {}}}
 services:

@@ -8,10 +8,12 @@
 //! | `metrics` | the Prometheus endpoint |
 //! | `dashboard` | hosting of the dashboard: connections of edge proxies, logins, and RPCs as the user |
 //! | `registry` | the cluster's registry: the OCI Distribution API |
+//! | `volume_agent` | the node's steps of volume snapshots, restores and moves |
 //! | `builds` | image builds, on this node and relayed to another |
 //! | `images` | the node's images, and access to registries |
 //! | `node` | the node's lifecycle: init, join, resume, promotion, demotion, leave |
 //! | `build_cache` | the node's builder, and the builds that use it |
+//! | `repositories` | restic repositories on this node, on other nodes and in the bucket |
 //! | `distribution` | blobs between nodes, replicas, and the image catalog |
 //! | `managers` | the known managers, and connecting to one |
 //! | `identity` | the node's certificate, addresses and membership record |
@@ -30,8 +32,10 @@ mod managers;
 mod metrics;
 mod node;
 mod registry;
+mod repositories;
 mod run;
 mod systemd;
+mod volume_agent;
 
 pub use config::docker_host::{DockerConfig, DockerHost, DockerHostError};
 pub use config::registry::{RegistryConfig, RegistryConfigError, RegistryTls};

@@ -16,6 +16,7 @@ use crate::{
     node::{Node, NodeError, Services},
     registry::{self, server::ListenError},
     systemd,
+    volume_agent::VolumeAgent,
 };
 use docker_api::Listener;
 use futures::future::{LocalBoxFuture, join_all};
@@ -149,7 +150,9 @@ async fn run_until(
         .map_err(|source| DaemonError::Images { path: config.image_dir.clone(), source })?;
     let others = metrics_listener.iter().chain(registry_listener.iter().map(|listener| &listener.tcp));
     let ((registry, to_registry), (dashboard, to_dashboard)) = (mpsc::channel(1), mpsc::channel(1));
-    let node = Node::new(config.clone(), Arc::new(NodeServices { dashboard: handler.clone() }))
+    let volume_agent = VolumeAgent::new(&config.data_dir);
+    let sweeping = tokio::spawn(volume_agent.clone().sweep());
+    let node = Node::new(config.clone(), Arc::new(NodeServices { dashboard: handler.clone(), volume_agent }))
         .with_api_listeners(tcp_addresses(&docker_listeners, others))
         .with_builtin(BuiltinConnections { registry, dashboard });
     // The socket answers from the first moment on, so that a node in trouble can say so.
@@ -185,6 +188,7 @@ async fn run_until(
     };
     drop(docker_link);
     resuming.abort();
+    sweeping.abort();
     for server in telling.into_iter().chain([serving_registry, serving_dashboard]) {
         server.abort();
     }
@@ -206,11 +210,13 @@ async fn run_until(
 /// The services of the layers above `node`.
 struct NodeServices {
     dashboard: DashboardHandler,
+    volume_agent: VolumeAgent,
 }
 
 impl Services for NodeServices {
     fn worker_routes(&self, node: &Node) -> Routes {
-        relay::server::add_to(node.distribution.routes(), node.clone())
+        let routes = self.volume_agent.add_to(node.distribution.routes(), node.clone());
+        relay::server::add_to(node.repositories.add_to(routes), node.clone())
     }
 
     fn manager_routes(&self, node: &Node) -> Routes {

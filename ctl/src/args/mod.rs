@@ -37,6 +37,7 @@ pub mod system;
 pub mod user;
 pub mod views;
 pub mod volume;
+pub mod volume_backups;
 
 use clap::{Args, Parser, Subcommand};
 

@@ -128,6 +128,9 @@ pub struct DrainArgs {
     /// deadline]
     #[arg(long, value_name = "DURATION")]
     pub deadline: Option<String>,
+    /// First move the volumes that services use to other nodes; a node is not drained if a move fails
+    #[arg(long, conflicts_with = "detach")]
+    pub move_volumes: bool,
     /// Return immediately instead of waiting for the drain to complete
     #[arg(short, long)]
     pub detach: bool,

@@ -187,6 +187,9 @@ pub struct UpdateArgs {
     /// Cluster settings.
     #[command(flatten)]
     pub cluster: ClusterArgs,
+    /// Default backup policy for the volumes of services, as in 'volume update --backup', or 'off'
+    #[arg(long, value_name = "POLICY")]
+    pub volume_backup: Option<String>,
     /// Replace the WireGuard keys of all nodes, one node at a time
     #[arg(long)]
     pub rotate_wireguard_keys: bool,

@@ -1,6 +1,9 @@
 //! Arguments of `shoal volume`.
 
-use super::list::{ListArgs, filter_keys};
+use super::{
+    list::{ListArgs, filter_keys},
+    volume_backups::{MoveArgs, RestoreArgs, SnapshotCommand, UpdateArgs},
+};
 use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
 use proto::model::Name;
 use std::path::PathBuf;
@@ -26,13 +29,22 @@ pub enum VolumeCommand {
     Import(ImportArgs),
     /// Select the copy of a volume that services use, or set its owner
     Adopt(AdoptArgs),
+    /// Set the backup policy of a volume
+    Update(UpdateArgs),
+    /// Manage snapshots of volumes
+    #[command(subcommand)]
+    Snapshot(SnapshotCommand),
+    /// Restore a volume from a snapshot: in place, on another node or under another name
+    Restore(RestoreArgs),
+    /// Move a volume and its services to another node
+    Move(MoveArgs),
 }
 
 /// Options of `volume ls`.
 #[derive(Debug, Args)]
 #[command(mut_arg("filters", filter_keys(crate::commands::volume::FILTERS)))]
 pub struct LsArgs {
-    /// List the volumes of all nodes, with their owners and sizes; implied with a context
+    /// List the volumes of all nodes, with their owners, sizes and last backups; implied with a context
     #[arg(long)]
     pub cluster: bool,
     /// Common list options.

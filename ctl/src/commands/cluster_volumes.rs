@@ -1,12 +1,12 @@
 //! The `shoal volume` commands that go through the managers, for the volumes of any node.
 
-use super::{Session, cluster_support, inspection, several::Refusals, volume::FILTERS};
+use super::{Session, cluster_support, inspection, several::Refusals, volume::FILTERS, volume_backups};
 use crate::{
     args::volume::{AdoptArgs, LsArgs, RmArgs, VolumeInspectArgs},
     client::Client,
     error::CliError,
     output::{
-        cluster_volumes::{Inspected, LISTING, row},
+        cluster_volumes::{Inspected, LISTING, notes, row},
         listing,
     },
     parse::filters,
@@ -25,7 +25,9 @@ use tonic::Status;
 pub async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
     let filters = filters::checked(&args.list.filters, FILTERS, |_, _| {})?;
     let request = ListClusterVolumesRequest { sizes: !args.list.quiet, ..Default::default() };
-    let mut copies = list(session, &session.client().await?, request).await?.volumes;
+    let client = session.client().await?;
+    let mut copies = list(session, &client, request).await?.volumes;
+    let backups = volume_backups::overview(&client).await.map_err(CliError::cluster)?;
     copies.retain(|copy| {
         let volume = copy.volume.clone().unwrap_or_default();
         let mut users = copy.services.clone();
@@ -34,7 +36,12 @@ pub async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
         matches(&LocalVolume { name, driver, labels, users, ..Default::default() }, &filters)
     });
     let format = listing::Format::choose(&LISTING, args.list.format.as_deref(), args.list.quiet);
-    Ok(session.printer.data(listing::render(&LISTING, &format, copies.iter().map(row).collect())?)?)
+    let rows = copies.iter().map(|copy| row(copy, &backups)).collect();
+    session.printer.data(listing::render(&LISTING, &format, rows)?)?;
+    if format.is_table() {
+        notes(&copies, &backups).iter().for_each(|note| session.printer.note(note));
+    }
+    Ok(())
 }
 
 /// Describes one copy of each volume.
@@ -92,7 +99,7 @@ pub async fn list(
 }
 
 /// Fails until the cluster records volumes. An older leader would ignore parts of the requests.
-async fn require_records(client: &Client) -> Result<(), CliError> {
+pub async fn require_records(client: &Client) -> Result<(), CliError> {
     if cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level < VOLUMES_LEVEL {
         let message = "the cluster does not record volumes yet: upgrade all managers";
         return Err(CliError::cluster(Status::failed_precondition(message)));

@@ -48,6 +48,7 @@ mod task_list;
 pub mod top;
 pub mod user;
 pub mod volume;
+mod volume_backups;
 mod volume_transfer;
 pub mod wording;
 

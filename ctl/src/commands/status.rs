@@ -1,6 +1,6 @@
 //! `status`: fetches what the health summary needs, and prints it.
 
-use super::{Session, inspection, route};
+use super::{Session, inspection, route, volume_backups};
 use crate::{
     args::status::StatusArgs,
     client::Client,
@@ -36,7 +36,7 @@ pub async fn run(session: &Session, args: StatusArgs) -> Result<(), CliError> {
 
 /// Fetches the objects of the summary, and the tasks of only those services that need them.
 pub(super) async fn observe(client: &Client) -> Result<Observed, tonic::Status> {
-    let (cluster, nodes, services, images, routes) = tokio::try_join!(
+    let (cluster, nodes, services, images, routes, backups) = tokio::try_join!(
         async { client.control().get_cluster(GetClusterRequest {}).await },
         async { client.control().list_nodes(ListNodesRequest {}).await },
         async { client.control().list_services(ListServicesRequest {}).await },
@@ -54,6 +54,7 @@ pub(super) async fn observe(client: &Client) -> Result<Observed, tonic::Status> 
                 listed => listed,
             }
         },
+        volume_backups::overview(client),
     )?;
     let mut observed = Observed {
         root_ca: pki::validity(&cluster.get_ref().root_ca_pem),
@@ -62,6 +63,7 @@ pub(super) async fn observe(client: &Client) -> Result<Observed, tonic::Status> 
         tasks: Vec::new(),
         images,
         routes,
+        backups,
         encryption: cluster.into_inner().encryption,
     };
     let ids: Vec<String> =

@@ -1,8 +1,16 @@
 //! `shoal volume`.
 
-use super::{Session, cluster_volumes, confirmation, inspection, several::Refusals, volume_transfer};
+use super::{
+    Session, cluster_volumes, confirmation, inspection,
+    several::Refusals,
+    volume_backups::{operation::Operations, policy, restore, snapshot},
+    volume_transfer,
+};
 use crate::{
-    args::volume::{CreateArgs, LsArgs, PruneArgs, RmArgs, VolumeCommand, VolumeInspectArgs},
+    args::{
+        volume::{CreateArgs, LsArgs, PruneArgs, RmArgs, VolumeCommand, VolumeInspectArgs},
+        volume_backups::MoveArgs,
+    },
     client::Client,
     error::CliError,
     output::{listing, sizes, volumes},
@@ -39,6 +47,10 @@ pub async fn run(session: &Session, command: VolumeCommand) -> Result<(), CliErr
         VolumeCommand::Prune(args) => prune(session, args).await,
         VolumeCommand::Export(args) => volume_transfer::export(session, args).await,
         VolumeCommand::Import(args) => volume_transfer::import(session, args).await,
+        VolumeCommand::Update(args) => policy::update(session, args).await,
+        VolumeCommand::Snapshot(command) => Box::pin(snapshot::run(session, command)).await,
+        VolumeCommand::Restore(args) => Box::pin(restore::run(session, args)).await,
+        VolumeCommand::Move(args) => Box::pin(relocate(session, args)).await,
     }
 }
 
@@ -110,6 +122,11 @@ async fn rm(session: &Session, args: RmArgs) -> Result<(), CliError> {
         }
     }
     refusals.finish()
+}
+
+async fn relocate(session: &Session, args: MoveArgs) -> Result<(), CliError> {
+    Operations::connect(session).await?.relocate(&args.name, args.from, args.node).await?;
+    Ok(session.printer.line(&args.name)?)
 }
 
 async fn prune(session: &Session, args: PruneArgs) -> Result<(), CliError> {

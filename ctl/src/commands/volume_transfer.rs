@@ -40,7 +40,7 @@ pub async fn export(session: &Session, args: ExportArgs) -> Result<(), CliError>
         return receive(session, &args.target, outputs, write).await.map(drop);
     };
     let mut output = OutputFile::create(path).map_err(failed)?;
-    let is_temporary = output.rename.is_some();
+    let is_temporary = output.is_temporary();
     let write = |chunk: &[u8]| output.file.write_all(chunk).map_err(failed);
     tokio::select! {
         received = receive(session, &args.target, outputs, write) => { received?; }
@@ -140,14 +140,14 @@ async fn receive(
 }
 
 /// A file that only its owner can read, and that gets its name once it is complete and on disk.
-struct OutputFile {
-    file: File,
+pub(super) struct OutputFile {
+    pub file: File,
     /// The temporary and the final path. `None` for a device or a pipe, which a rename would replace.
     rename: Option<(TempPath, PathBuf)>,
 }
 
 impl OutputFile {
-    fn create(path: &Path) -> io::Result<Self> {
+    pub fn create(path: &Path) -> io::Result<Self> {
         if fs::metadata(path).is_ok_and(|found| !found.is_file()) {
             return Ok(Self { file: File::create(path)?, rename: None });
         }
@@ -159,7 +159,11 @@ impl OutputFile {
         Ok(Self { file, rename: Some((temporary, path)) })
     }
 
-    fn commit(self) -> io::Result<()> {
+    pub fn is_temporary(&self) -> bool {
+        self.rename.is_some()
+    }
+
+    pub fn commit(self) -> io::Result<()> {
         let Some((temporary, path)) = self.rename else { return Ok(()) };
         self.file.sync_all()?;
         Ok(temporary.persist(path)?)

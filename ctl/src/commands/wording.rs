@@ -3,11 +3,15 @@
 use super::status::observe;
 use crate::{
     client::Client,
-    output::{fits, stack_changes, status::Status, tasks, times},
+    output::{
+        fits, stack_changes,
+        status::{Status, backup_problem},
+        tasks, times,
+    },
 };
-use proto::wire::{NodeFit, ServiceSpec, Task};
+use proto::wire::{ListVolumeBackupsResponse, NodeFit, ServiceSpec, Task, VolumeBackupStatus};
 use tonic::transport::Channel;
-use web::wording::{HealthCheck, Wording};
+use web::wording::{BackupProblem, HealthCheck, Wording};
 
 /// The dashboard's [`Wording`].
 #[derive(Debug)]
@@ -18,6 +22,15 @@ impl Wording for CliWording {
     async fn health(&self, channel: Channel) -> Result<Vec<HealthCheck>, tonic::Status> {
         let observed = observe(&Client::for_cluster(channel)).await?;
         Ok(Status::of(&observed, times::now_ms()).health_checks())
+    }
+
+    fn backup_problem(
+        &self,
+        listed: &ListVolumeBackupsResponse,
+        volume: &VolumeBackupStatus,
+        is_lost: bool,
+    ) -> Option<BackupProblem> {
+        backup_problem(listed, volume, is_lost)
     }
 
     fn task_reason(&self, task: &Task) -> String {

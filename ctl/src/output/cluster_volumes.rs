@@ -3,10 +3,15 @@
 use super::{
     listing::{Listing, Row},
     sizes,
+    status::backup_problem,
+    times, volume_operations,
 };
 use docker_core::times::rfc3339;
 use gotmpl::Value;
-use proto::wire::{ClusterVolume, cluster_volume::Status};
+use proto::{
+    model::BackupPolicy,
+    wire::{ClusterVolume, ListVolumeBackupsResponse, VolumeBackupStatus, cluster_volume::Status},
+};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -21,14 +26,18 @@ pub const LISTING: Listing = Listing {
         ("Status", "STATUS"),
         ("Size", "SIZE"),
         ("Services", "SERVICES"),
+        ("LastBackup", "LAST BACKUP"),
+        ("BackupPolicy", "BACKUP POLICY"),
     ],
-    table: "{{.Name}}\t{{.Node}}\t{{.Owner}}\t{{.Status}}\t{{.Size}}\t{{.Services}}",
+    table: "{{.Name}}\t{{.Node}}\t{{.Owner}}\t{{.Status}}\t{{.Size}}\t{{.LastBackup}}\t{{.Services}}",
     quiet: "{{.Name}}",
 };
 
 /// Returns the row of one copy.
-pub fn row(copy: &ClusterVolume) -> Row {
-    let volume = Inspected::from(copy);
+pub fn row(copy: &ClusterVolume, backups: &ListVolumeBackupsResponse) -> Row {
+    let (volume, backup) = (Inspected::from(copy), backup_of(copy, backups));
+    let size = volume.size.or(backup.and_then(|it| it.size_bytes));
+    let policy = backup.and_then(|it| BackupPolicy::try_from(it.policy.clone()?).ok());
     let suffix = if volume.reachable || copy.status() == Status::Lost { "" } else { " (unreachable)" };
     Row::from([
         ("Name", Value::from(volume.name)),
@@ -37,9 +46,43 @@ pub fn row(copy: &ClusterVolume) -> Row {
         ("Driver", Value::from(volume.driver)),
         ("Owner", Value::from(volume.owner)),
         ("Status", Value::from(format!("{}{suffix}", volume.status))),
-        ("Size", Value::from(volume.size.map_or_else(|| "N/A".to_owned(), sizes::decimal))),
+        ("Size", Value::from(size.map_or_else(|| "N/A".to_owned(), sizes::decimal))),
         ("Services", Value::from(volume.services.join(", "))),
+        ("LastBackup", Value::from(backup.map(|it| last_backup(it, backups.now)).unwrap_or_default())),
+        ("BackupPolicy", Value::from(policy.map(|policy| policy.to_string()).unwrap_or_default())),
     ])
+}
+
+fn backup_of<'a>(
+    copy: &ClusterVolume,
+    backups: &'a ListVolumeBackupsResponse,
+) -> Option<&'a VolumeBackupStatus> {
+    backups.volumes.iter().find(|it| it.name == copy.name() && it.node_id == copy.node_id)
+}
+
+fn last_backup(volume: &VolumeBackupStatus, now_ms: i64) -> String {
+    let age =
+        volume.snapshots.first().map_or_else(|| "Never".to_owned(), |it| times::ago(it.created_at, now_ms));
+    let states = [
+        (!volume.error.is_empty(), "failed"),
+        (volume.is_late, "late"),
+        (volume.is_unprotected, "unprotected"),
+    ];
+    match states.into_iter().find(|(applies, _)| *applies) {
+        Some((_, state)) => format!("{age} ({state})"),
+        None => age,
+    }
+}
+
+/// Returns the lines below the table: the backup problems and the running operations of the listed copies.
+pub fn notes(copies: &[ClusterVolume], backups: &ListVolumeBackupsResponse) -> Vec<String> {
+    let problems = copies.iter().filter_map(|copy| {
+        let problem = backup_problem(backups, backup_of(copy, backups)?, copy.status() == Status::Lost)?;
+        Some(format!("{}: {problem}", copy.name()))
+    });
+    let is_listed = |name: &String| copies.iter().any(|copy| copy.name() == name.as_str());
+    let running = backups.operations.iter().filter(|it| !it.is_finished && it.volumes.iter().any(is_listed));
+    problems.chain(running.map(|it| format!("{} ({})", volume_operations::progress(it), it.kind))).collect()
 }
 
 /// One copy, as `volume inspect` prints it.

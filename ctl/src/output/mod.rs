@@ -58,6 +58,8 @@ pub mod tasks;
 pub mod template;
 pub mod times;
 pub mod users;
+pub mod volume_operations;
+pub mod volume_snapshots;
 pub mod volumes;
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod aliases;
 mod autoscale;
+pub mod backups;
 pub mod build_source;
 pub mod builds;
 mod confinement;

@@ -1,7 +1,7 @@
 //! The spec of a stack, from a project.
 
 use super::{
-    converter::Converter, network_spec::network_specs, networks::Networks, origins::StackOrigins,
+    backups, converter::Converter, network_spec::network_specs, networks::Networks, origins::StackOrigins,
     payloads::payload_specs, ports::ChosenPorts, service,
 };
 use compose::{
@@ -20,6 +20,8 @@ pub const NAMESPACE: &str = "com.docker.stack.namespace";
 
 /// Returns the spec of a stack, which is incomplete if the report has errors.
 pub fn stack_spec(project: &Project, stack: &str, report: &Report) -> wire::StackSpec {
+    // Backup policies are sent separately, but their errors are reported with the others.
+    backups::policies(project, stack, report);
     convert(project, stack, &mut StackOrigins::default(), report)
 }
 

@@ -1,6 +1,9 @@
 //! A daemon that answers as a test tells it to, and remembers what it was asked.
 
-use crate::{fake_builds::BuildScript, fake_engine::EngineScript, fake_ingress::IngressScript};
+use crate::{
+    fake_builds::BuildScript, fake_engine::EngineScript, fake_ingress::IngressScript,
+    fake_volumes::VolumeScript,
+};
 use proto::wire::{
     UnlockRequest, UnlockResponse,
     builds_server::BuildsServer,
@@ -8,6 +11,7 @@ use proto::wire::{
     ingress_server::IngressServer,
     node_engine_server::NodeEngineServer,
     node_local_server::{NodeLocal, NodeLocalServer},
+    volume_backups_server::VolumeBackupsServer,
     *,
 };
 use std::{
@@ -65,6 +69,8 @@ pub struct Script {
     pub engine: EngineScript,
     /// The routes and certificates.
     pub ingress: IngressScript,
+    /// The operations on volumes.
+    pub volumes: VolumeScript,
     /// The cluster object. Without one, its RPCs are unimplemented.
     pub cluster: Option<Cluster>,
     /// The states of encryption that successive reads show once it is requested.
@@ -106,7 +112,8 @@ impl Fake {
             .add_service(ControlServer::new(Daemon(script.clone())))
             .add_service(IngressServer::new(Daemon(script.clone())))
             .add_service(NodeEngineServer::new(Daemon(script.clone())))
-            .add_service(NodeLocalServer::new(Daemon(script.clone())));
+            .add_service(NodeLocalServer::new(Daemon(script.clone())))
+            .add_service(VolumeBackupsServer::new(Daemon(script.clone())));
         let server = tokio::spawn(async move {
             router.serve_with_incoming(UnixListenerStream::new(listener)).await.expect("serve");
         });

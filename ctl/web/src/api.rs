@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use proto::wire::{
     access_client::AccessClient, builds_client::BuildsClient, cluster_images_client::ClusterImagesClient,
     containers_client::ContainersClient, control_client::ControlClient, ingress_client::IngressClient,
-    inventory_client::InventoryClient, *,
+    inventory_client::InventoryClient, volume_backups_client::VolumeBackupsClient, *,
 };
 use std::error::Error;
 use tokio_stream::wrappers::ReceiverStream;
@@ -80,6 +80,9 @@ rpcs! {
         get_service_counters(GetServiceCountersRequest) -> GetServiceCountersResponse;
         list_allocations(ListAllocationsRequest) -> ListAllocationsResponse;
         list_cluster_volumes(ListClusterVolumesRequest) -> ListClusterVolumesResponse;
+    }
+    VolumeBackupsClient {
+        list_volume_backups(ListVolumeBackupsRequest) -> ListVolumeBackupsResponse;
     }
 }
 

@@ -5,10 +5,12 @@ use crate::{
     page::Page,
     params::Params,
     ui::Context,
-    wording::{HealthCheck, Wording},
+    wording::{BackupProblem, HealthCheck, Wording},
 };
 use proptest::test_runner::{Config, RngSeed};
-use proto::wire::{Level, NodeFit, Service, ServiceSpec, Task};
+use proto::wire::{
+    Level, ListVolumeBackupsResponse, NodeFit, Service, ServiceSpec, Task, VolumeBackupStatus,
+};
 use std::sync::Arc;
 use tonic::{Status, transport::Channel};
 
@@ -20,6 +22,16 @@ struct Verbatim;
 impl Wording for Verbatim {
     async fn health(&self, _: Channel) -> Result<Vec<HealthCheck>, Status> {
         Ok(Vec::new())
+    }
+
+    fn backup_problem(
+        &self,
+        _: &ListVolumeBackupsResponse,
+        volume: &VolumeBackupStatus,
+        _: bool,
+    ) -> Option<BackupProblem> {
+        let command = Some(format!("shoal volume restore {}", volume.name));
+        volume.is_unreachable.then(|| BackupProblem { reason: volume.error.clone(), command })
     }
 
     fn task_reason(&self, task: &Task) -> String {

@@ -15,6 +15,7 @@
 //! | [`allocator`], [`ipam`] | the addresses and other resources that services and tasks get |
 //! | [`scheduler`] | which node a task goes to, or why to none |
 //! | [`volumes`] | where data is, and where tasks must run to find it |
+//! | [`backups`] | snapshots, restores and moves of volumes |
 //! | [`rebalancer`] | which tasks move to another node |
 //! | [`autoscaler`] | how many replicas a service needs |
 //! | [`cron`] | when a scheduled job runs |
@@ -39,6 +40,7 @@ pub mod allocator;
 mod amounts;
 pub mod authz;
 pub mod autoscaler;
+pub mod backups;
 pub mod builds;
 pub mod certificates;
 pub mod cluster;

@@ -12,4 +12,5 @@ pub(crate) mod pending_root;
 pub(crate) mod trust;
 pub(crate) mod users;
 mod volume_access;
+pub(crate) mod volume_backups;
 mod volume_transfer;

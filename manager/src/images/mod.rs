@@ -15,7 +15,7 @@ use proto::{model::NodeId, wire::blobs_client::BlobsClient};
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
 };
 use tokio::sync::Notify;
 use tonic::{Status, service::Routes, transport::Channel};
@@ -46,6 +46,8 @@ struct Hints {
     ports: BTreeMap<NodeId, u16>,
     /// The nodes that have been asked to replicate blobs, and may therefore read them.
     replicating: BTreeSet<NodeId>,
+    /// The repositories that nodes may read for tasks that are about to move there.
+    prefetches: Vec<Weak<(NodeId, String)>>,
     /// The nodes whose last replication request succeeded.
     responsive: BTreeSet<NodeId>,
     /// Connections to managers, with the address of each.
@@ -66,6 +68,7 @@ impl Images {
             tracker: Tracker::new(getrandom::u32().unwrap_or_default()),
             ports: BTreeMap::new(),
             replicating: BTreeSet::new(),
+            prefetches: Vec::new(),
             responsive: BTreeSet::new(),
             channels: BTreeMap::new(),
         };
@@ -84,8 +87,22 @@ impl Images {
         self.0.hints.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Allows a node to read a repository until the result is dropped.
+    pub(crate) fn allow_prefetch(&self, node: NodeId, repository: String) -> Arc<(NodeId, String)> {
+        let (grant, mut hints) = (Arc::new((node, repository)), self.hints());
+        hints.prefetches.retain(|grant| grant.strong_count() > 0);
+        hints.prefetches.push(Arc::downgrade(&grant));
+        grant
+    }
+
+    fn may_read(&self, state: &State, node: NodeId, repository: &str) -> bool {
+        let is_granted = |grant: Arc<(NodeId, String)>| grant.0 == node && grant.1 == repository;
+        manager_core::images::access::node_may_read(state, node, repository)
+            || self.hints().prefetches.iter().filter_map(Weak::upgrade).any(is_granted)
+    }
+
     /// Returns the address of a node's cluster port. For a worker, only the port is taken from the worker itself.
-    fn addr_of(&self, state: &State, id: NodeId) -> Option<String> {
+    pub(crate) fn addr_of(&self, state: &State, id: NodeId) -> Option<String> {
         let node = state.node(id)?;
         if let Some(manager) = &node.manager {
             return Some(manager.addr.clone());

@@ -62,8 +62,7 @@ impl DistributionService {
         let is_allowed = if repository.is_empty() {
             access::is_manager(state, node) || self.0.hints().replicating.contains(&node)
         } else {
-            access::node_may_read(state, node, repository)
-                && state.catalog().blob_in(repository, digest).is_some()
+            self.0.may_read(state, node, repository) && state.catalog().blob_in(repository, digest).is_some()
         };
         is_allowed.then_some(Scope::Catalog)
     }
@@ -120,7 +119,7 @@ impl distribution_server::Distribution for DistributionService {
                 .ok_or_else(|| Status::invalid_argument("the reference has an invalid digest"))?,
             stack => project_files::name(stack, parse(&reference)?),
         };
-        if !access::node_may_read(&state, node, &name.repository) {
+        if !self.0.may_read(&state, node, &name.repository) {
             return Err(Status::permission_denied(format!(
                 "a worker gets {reference} only for a task: create a service, or run the command on a manager"
             )));

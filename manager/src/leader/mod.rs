@@ -22,6 +22,7 @@ use crate::{
     dispatcher::{AWAKE_PERIOD, Hub, VolumeRefresh},
     images::{Images, replication},
     recovery::backup,
+    volume_backups::{self, VolumeBackups, bucket::Bucket},
 };
 use image_watch::LookUp;
 use manager_core::{
@@ -87,6 +88,10 @@ pub struct LeaderLoop {
     pub images: Images,
     /// Updates the volume records.
     pub volumes: VolumeRefresh,
+    /// Snapshots, restores and moves of volumes.
+    pub volume_backups: VolumeBackups,
+    /// Copies the state to the bucket, and restores volumes from it.
+    pub bucket: Bucket,
 }
 
 impl LeaderLoop {
@@ -190,6 +195,8 @@ impl LeaderLoop {
             replication::run(&self.images),
             expiry::run(&self.volumes, self.clock),
             volumes::run(&self.volumes),
+            volume_backups::run(&self.volume_backups),
+            Box::pin(self.bucket.run(&self.store)),
             down_node_probe::knock_always(&self.store, &self.leadership)
         );
     }

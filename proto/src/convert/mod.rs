@@ -73,6 +73,7 @@ mod task;
 mod task_spec;
 mod time;
 mod url;
+mod volume_backup;
 
 pub(crate) use bounds::shown;
 pub use bounds::{ARGUMENT_BYTES_MAX, SPAN_MAX, TEXTS_BYTES_MAX};

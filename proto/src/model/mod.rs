@@ -78,6 +78,7 @@ pub mod time;
 pub mod tmpfs_options;
 pub mod ulimit;
 pub mod user;
+pub mod volume_backup;
 
 pub use address_pools::AddressPools;
 pub use affinity::{Affinity, AffinityTo, TasksOf};
@@ -179,6 +180,7 @@ pub use time::Timestamp;
 pub use tmpfs_options::{TmpfsMountOptions, TmpfsOptionError};
 pub use ulimit::Ulimit;
 pub use user::{TokenDigest, User, UserRole};
+pub use volume_backup::{BackupMode, BackupPolicy, BackupTarget};
 
 // Former names, kept for existing clients.
 #[allow(deprecated)]

@@ -177,7 +177,8 @@ fn is_clean_absolute(path: &str) -> bool {
     path.starts_with('/') && !path.contains('\0') && path.split('/').all(|part| part != "..")
 }
 
-fn is_volume_name(name: &str) -> bool {
+/// Returns whether a string is a valid name of a volume, without templates.
+pub fn is_volume_name(name: &str) -> bool {
     name.chars().next().is_some_and(|c| c.is_ascii_alphanumeric())
         && name.len() <= 255
         && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-'))

@@ -102,6 +102,7 @@ mod trust;
 mod upgrade;
 mod usage;
 mod views;
+mod volume_backups;
 mod volumes;
 mod writers;
 

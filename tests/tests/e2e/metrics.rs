@@ -121,8 +121,22 @@ fn prometheus_finds_the_cluster_on_managers_and_containers_where_they_run() -> R
     ensure!(ask(&cluster, "w1", "GET /")?.contains("404"));
     ensure!(ask(&cluster, "w1", "POST /metrics")?.contains("405"));
     let with_route = scrape_with_route(&cluster)?;
-    assert_generated("docs/reference/metrics.md", &reference(&[&of_manager, &of_worker, &with_route]));
+    let with_snapshot = scrape_with_snapshot(&cluster)?;
+    let responses: [&str; 4] = [&of_manager, &of_worker, &with_route, &with_snapshot];
+    assert_generated("docs/reference/metrics.md", &reference(&responses));
     cluster.finish()
+}
+
+/// Takes a snapshot of a volume, checks its metrics, and returns the manager's response.
+fn scrape_with_snapshot(cluster: &TestCluster) -> Result<String> {
+    let create = "service create -q --name db --mount src=data,dst=/etc test:1 httpd -f -p 8080";
+    cluster.shoal(&Vec::from_iter(create.split(' ')))?;
+    cluster.shoal(&["volume", "snapshot", "create", "--mode", "live", "data"])?;
+    let (page, volume) = (ask(cluster, "m1", "GET /metrics")?, ["volume=\"data\""]);
+    ensure!(value(&page, "shoal_volume_size_bytes", &volume)? > 0.0);
+    ensure!(value(&page, "shoal_volume_backup_timestamp_seconds", &volume)? > 0.0);
+    ensure!(value(&page, "shoal_volume_unprotected", &volume)? == 1.0);
+    Ok(page)
 }
 
 /// Sends requests to a route, checks its metrics and those of its certificate, and returns the manager's response.

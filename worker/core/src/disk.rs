@@ -4,6 +4,11 @@
 /// taken in and out by each file otherwise.
 const RECOVERY: u64 = 2;
 
+/// Copies of volumes leave one in this many bytes and inodes to running containers, up to the maximums below.
+const RESERVE_DIVISOR: u64 = 20;
+const RESERVE_BYTES_MAX: u64 = 1 << 30;
+const RESERVE_INODES_MAX: u64 = 10_000;
+
 /// Marks on how much of a disk is used, in percent. One that is 100 is never passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskMarks {
@@ -48,6 +53,16 @@ impl DiskSpace {
     fn size(self) -> u128 {
         u128::from(self.used) + u128::from(self.available)
     }
+}
+
+/// Returns the bytes that copies of volumes may use: 0 once only the reserve of bytes or inodes is left.
+pub fn spare_bytes(disk: Disk) -> u64 {
+    let reserve =
+        |space: DiskSpace, max: u64| (space.used.saturating_add(space.available) / RESERVE_DIVISOR).min(max);
+    if disk.files.available < reserve(disk.files, RESERVE_INODES_MAX) {
+        return 0;
+    }
+    disk.bytes.available.saturating_sub(reserve(disk.bytes, RESERVE_BYTES_MAX))
 }
 
 /// How much of the disk images should give up, in bytes; zero while they may stay. They are taken to have as large a part of the
@@ -95,6 +110,16 @@ mod tests {
 
     fn is_full(before: &str, disk: Disk, marks: DiskMarks) -> bool {
         pressure(before, "/data", disk, marks).is_some()
+    }
+
+    #[test]
+    fn copies_of_volumes_leave_a_reserve_of_bytes_and_inodes() {
+        let spare =
+            |used, available, files| spare_bytes(Disk { bytes: DiskSpace { used, available }, files });
+        let unlimited = DiskSpace::default();
+        assert_eq!([spare(60, 40, unlimited), spare(96, 4, unlimited)], [35, 0]);
+        assert_eq!(spare(1 << 40, 3 << 30, unlimited), 2 << 30);
+        assert_eq!(spare(60, 40, DiskSpace { used: 96, available: 4 }), 0);
     }
 
     #[test]

@@ -39,6 +39,17 @@ pub fn uses_volume(task: &Task, volume: &str) -> bool {
         || needs_volume(&task.spec.task.container, volume)
 }
 
+/// Whether a service's task mounts a volume on this node. Unlike [`uses_volume`], it distinguishes the slots of a template.
+pub fn mounts_volume(task: &Task, node: &NodeDescription, volume: &str) -> bool {
+    task.spec.task.container.mounts.iter().any(|mount| match &mount.kind {
+        MountKind::Volume { name: Some(name), .. } => match name.parse::<Template>() {
+            Ok(template) => template.fill(|field| field.value(task, node)) == volume,
+            Err(_) => may_mean(name, volume),
+        },
+        MountKind::Volume { name: None, .. } | MountKind::Bind { .. } | MountKind::Tmpfs { .. } => false,
+    })
+}
+
 /// Whether a container mounts a volume, or may do so: expressions in a name are different in each task, so they stand for any
 /// text.
 pub fn needs_volume(container: &ContainerSpec, volume: &str) -> bool {
@@ -100,6 +111,14 @@ mod tests {
         change(&mut mount);
         Arc::make_mut(&mut task.spec).task.container.mounts = vec![mount];
         task
+    }
+
+    #[test]
+    fn a_task_mounts_only_the_volume_of_its_slot() {
+        let mounts =
+            |name, slot| mounts_volume(&with(name, slot, |_| {}), &NodeDescription::default(), "db-1");
+        assert!(mounts("db-1", 2) && mounts("db-{{.Task.Slot}}", 1));
+        assert!(!mounts("db-{{.Task.Slot}}", 2));
     }
 
     #[test]

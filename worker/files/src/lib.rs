@@ -10,6 +10,7 @@ mod damage_tests;
 mod error;
 mod export;
 mod lookup;
+pub mod mirror;
 mod pack;
 mod pieces;
 mod removal;

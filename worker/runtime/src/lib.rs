@@ -20,6 +20,7 @@ pub mod exit_record;
 mod fork_server;
 pub mod identity;
 mod interfaces;
+pub mod jail;
 mod left_files;
 pub mod logs;
 pub mod mountinfo;
@@ -62,6 +63,7 @@ pub use root_layout::RootLayout;
 pub use running::{Running, RunningError};
 pub use runtime::{
     ContainerLayers, ContainerPresence, ContainerStart, Persistence, Runtime, RuntimeConfig, RuntimeError,
+    TimedFreeze,
 };
 pub use spawn::StartError;
 pub use staged::{Beneath, StagedMount, StagedOrigin};

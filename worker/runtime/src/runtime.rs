@@ -2,9 +2,12 @@
 
 mod files;
 mod start;
+mod timed_freeze;
+mod writable_paths;
 
 pub use files::ContainerLayers;
 pub use start::{ContainerStart, Persistence};
+pub use timed_freeze::TimedFreeze;
 
 use crate::{
     cgroup::{CgroupError, CgroupUsage, Hierarchies},
@@ -29,6 +32,7 @@ use std::{
     panic,
     path::{Path, PathBuf},
     sync::{Arc, PoisonError, RwLock},
+    thread,
     time::Duration,
 };
 use tokio::task::spawn_blocking;
@@ -36,6 +40,9 @@ use worker_core::{
     oci_spec::{NodeCgroups, cgroup_options::CgroupSupport, exec::ExecSpec},
     user_map::UserMap,
 };
+
+/// How often an exec checks whether a timed freeze has ended.
+const THAW_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Where a node's containers live and who supervises them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -181,11 +188,16 @@ impl Runtime {
     /// any more; others go on until they end, or the container does.
     pub async fn exec(&self, task: TaskId, spec: ExecSpec, is_tied: bool) -> Result<Program, ExecError> {
         let (shims, dir, default) = (self.shims.clone(), self.dir(task), self.cgroup_path(task));
-        let cgroups = self.cgroups.clone();
+        let (cgroups, marker) = (self.cgroups.clone(), self.freeze_marker(task));
         let start = move || {
-            // The process would freeze as soon as it joins the cgroup.
-            if cgroups.is_frozen(&protocol::cgroup_of(&dir).unwrap_or_else(|| default.into())) {
-                return Err(ExecError::Paused);
+            let cgroup = protocol::cgroup_of(&dir).unwrap_or_else(|| default.into());
+            // The process would freeze as soon as it joins the cgroup. Only a timed freeze is worth waiting for.
+            while cgroups.is_frozen(&cgroup) {
+                // The marker is removed after the thaw, which may just have happened.
+                if !marker.exists() && cgroups.is_frozen(&cgroup) {
+                    return Err(ExecError::Paused);
+                }
+                thread::sleep(THAW_POLL_INTERVAL);
             }
             exec::start(&shims, &dir, spec, is_tied)
         };

@@ -57,7 +57,8 @@ impl SeccompCache {
         Some((spec, program))
     }
 
-    fn compiled(&self, profile: &LinuxSeccomp) -> Option<Program> {
+    /// Returns the compiled filter, or `None` if only libcontainer can load it.
+    pub fn compiled(&self, profile: &LinuxSeccomp) -> Option<Program> {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, program)) = kept.iter().find(|(known, _)| known == profile) {
             return Some(program.clone());

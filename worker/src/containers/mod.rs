@@ -3,6 +3,7 @@
 
 mod archive;
 mod attach;
+mod backup_command;
 mod details;
 mod files;
 mod forward;
@@ -14,6 +15,7 @@ mod signal;
 mod sizes;
 mod usage;
 mod volume;
+mod volume_steps;
 
 pub use files::{ContainerFiles, ContainerFilesError};
 

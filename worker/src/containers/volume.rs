@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use tracing::info;
 use worker_core::{
     own_task::{is_active, is_own},
-    volumes::uses_volume,
+    volumes::{mounts_volume, uses_volume},
 };
 use worker_files::Pieces;
 
@@ -99,7 +99,7 @@ pub(super) fn remove(node: &Node, volume: &str) -> Result<(), String> {
     info!(volume, "volume removal requested");
     let obstacle = |task: &Task| match is_own(task) {
         true => Some(format!("it is in use by container {}: remove that first", task.spec.name)),
-        false => (!task.status.state.is_terminal())
+        false => (!task.status.state.is_terminal() && mounts_volume(task, &node.description, volume))
             .then(|| format!("it is in use by task {}: retry once that has stopped", task.name())),
     };
     let why_not = || match node.ledger.tasks() {
@@ -114,7 +114,7 @@ pub(super) fn remove(node: &Node, volume: &str) -> Result<(), String> {
 }
 
 /// Names the containers that have a volume mounted, or are about to mount it. Blocking.
-fn users(node: &Node, volume: &str) -> Result<Vec<String>, TransferError> {
+pub(super) fn users(node: &Node, volume: &str) -> Result<Vec<String>, TransferError> {
     // Such a task is either rejected or finds the import, so its retries must not fail the import.
     let awaits_restore = |task: &Task| {
         task.status.state <= TaskState::Preparing
@@ -123,7 +123,7 @@ fn users(node: &Node, volume: &str) -> Result<Vec<String>, TransferError> {
     };
     let name = |task: &Task| match is_own(task) {
         true => is_active(task).then(|| format!("container {}", task.spec.name)),
-        false if awaits_restore(task) => None,
+        false if awaits_restore(task) || !mounts_volume(task, &node.description, volume) => None,
         false => (!task.status.state.is_terminal()).then(|| format!("task {}", task.name())),
     };
     Ok(node.ledger.tasks()?.iter().filter(|task| uses_volume(task, volume)).filter_map(name).collect())

@@ -9,6 +9,7 @@ pub(crate) mod credentials;
 pub(crate) mod devices;
 pub(crate) mod disk_limits;
 mod endpoint_settings;
+pub(crate) mod freeze;
 pub(crate) mod image_cache;
 mod kernel_options;
 mod last_lines;
@@ -38,6 +39,7 @@ pub(crate) mod task_files;
 mod task_image;
 mod task_runner;
 pub(crate) mod userns;
+mod writers;
 
 pub(crate) use connection::{containers_of, networks_of, reopen_name_server};
 pub(crate) use node::Node;
@@ -68,13 +70,17 @@ impl Executor {
         Self { node, outcomes, orders: HashMap::new(), lives: JoinSet::new() }
     }
 
-    /// Takes over a container that runs already.
-    pub(crate) fn adopt(&mut self, task: Task, running: Running) {
-        self.node.runs.begin(task.id, &running, running.is_paused());
-        if task.spec.task.edge {
-            self.node.proxies.add(task.id);
+    /// Takes over all containers that ran before the daemon started.
+    pub(crate) fn adopt(&mut self, containers: Vec<(Task, Running)>) {
+        for (task, running) in containers {
+            freeze::adopt(&self.node, &task);
+            self.node.runs.begin(task.id, &running, running.is_paused());
+            if task.spec.task.edge {
+                self.node.proxies.add(task.id);
+            }
+            self.begin(task.id, ContainerPhase::Running(running), Some(Box::new(task)));
         }
-        self.begin(task.id, ContainerPhase::Running(running), Some(Box::new(task)));
+        self.node.runs.writers().is_complete = true;
     }
 
     /// Prepares a task.

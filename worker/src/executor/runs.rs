@@ -1,5 +1,6 @@
 //! The in-memory state of the node's containers: the handle of the current run, the pause flag and the health log.
 
+use super::writers::Writers;
 use proto::{
     model::{Signal, TaskId},
     wire::ProbeResult,
@@ -16,7 +17,12 @@ const HEALTH_LOG_MAX: usize = 5;
 
 /// The run state of all containers.
 #[derive(Debug, Default)]
-pub(crate) struct Runs(Mutex<BTreeMap<TaskId, RunState>>);
+pub(crate) struct Runs {
+    states: Mutex<BTreeMap<TaskId, RunState>>,
+    writers: Mutex<Writers>,
+    /// Held while a container is being paused, and throughout a timed freeze.
+    freezer: Mutex<()>,
+}
 
 #[derive(Debug, Default)]
 struct RunState {
@@ -39,6 +45,7 @@ impl Runs {
 
     /// Records that a container does not run. Its health log stays.
     pub(super) fn end(&self, id: TaskId) {
+        self.writers().remove(id);
         if let Some(state) = self.lock().get_mut(&id) {
             (state.running, state.stop_signal) = (None, None);
             state.paused.send_replace(false);
@@ -47,6 +54,7 @@ impl Runs {
 
     /// Forgets a removed container.
     pub(super) fn remove(&self, id: TaskId) {
+        self.writers().remove(id);
         self.lock().remove(&id);
     }
 
@@ -65,8 +73,9 @@ impl Runs {
         self.lock().entry(id).or_default().paused.subscribe()
     }
 
-    /// Freezes a container. Returns `false` if it is paused already or does not run. Blocking.
+    /// Freezes a container, after any timed freeze. Returns `false` if it is paused already or does not run. Blocking.
     pub(crate) fn pause(&self, id: TaskId) -> Result<bool, RunningError> {
+        let _exclusive = self.lock_freezer();
         let Some(running) = self.running(id).filter(|running| !running.is_paused()) else { return Ok(false) };
         // First, so that a probe which the freeze interrupts does not count.
         self.set_paused(id, true);
@@ -113,13 +122,24 @@ impl Runs {
         self.lock().get(&id).map(|state| state.health_log.iter().cloned().collect()).unwrap_or_default()
     }
 
-    fn set_paused(&self, id: TaskId, is_paused: bool) {
+    /// Locks the record of the containers' writable mounts.
+    pub(super) fn writers(&self) -> MutexGuard<'_, Writers> {
+        self.writers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the exclusive right to freeze containers. Blocking.
+    pub(super) fn lock_freezer(&self) -> MutexGuard<'_, ()> {
+        self.freezer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets the pause flag, which suspends a container's probes.
+    pub(super) fn set_paused(&self, id: TaskId, is_paused: bool) {
         if let Some(state) = self.lock().get(&id) {
             state.paused.send_replace(is_paused);
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<TaskId, RunState>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

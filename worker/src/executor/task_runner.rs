@@ -268,6 +268,7 @@ impl TaskRunner {
         }
         let (node, standalone) = (self.node.clone(), self.standalone().cloned());
         let start_container = move || {
+            node.runs.writers().add(start.task, start.writable_paths());
             let started = node.runtime.start_with(&start, streams);
             started.inspect(|_| standalone.iter().for_each(|task| node.volumes.emit_mounted(task)))
         };

@@ -14,7 +14,7 @@ use proto::{
     model::{DiskCondition, Reclaimed, Timestamp},
 };
 use std::{
-    fs,
+    fs, io,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, SystemTime},
@@ -143,21 +143,21 @@ impl Disks {
 
 /// How full the file system of a folder is; `None` if it does not say.
 fn look_at(folder: &Path) -> Option<Disk> {
-    match statvfs(folder) {
-        Ok(found) => {
-            let bytes = |blocks: u64| blocks.saturating_mul(found.fragment_size());
-            let used = bytes(found.blocks().saturating_sub(found.blocks_free()));
-            let files = found.files().saturating_sub(found.files_free());
-            Some(Disk {
-                bytes: DiskSpace { used, available: bytes(found.blocks_available()) },
-                files: DiskSpace { used: files, available: found.files_available() },
-            })
-        }
-        Err(error) => {
-            debug!(folder = %folder.display(), %error, "cannot determine free space");
-            None
-        }
-    }
+    read_disk(folder)
+        .inspect_err(|error| debug!(folder = %folder.display(), %error, "cannot determine free space"))
+        .ok()
+}
+
+/// Returns the usage of a directory's file system. Blocking.
+pub(super) fn read_disk(dir: &Path) -> io::Result<Disk> {
+    let found = statvfs(dir)?;
+    let bytes = |blocks: u64| blocks.saturating_mul(found.fragment_size());
+    let used = bytes(found.blocks().saturating_sub(found.blocks_free()));
+    let files = found.files().saturating_sub(found.files_free());
+    Ok(Disk {
+        bytes: DiskSpace { used, available: bytes(found.blocks_available()) },
+        files: DiskSpace { used: files, available: found.files_available() },
+    })
 }
 
 /// Images as people call them, by one name each.

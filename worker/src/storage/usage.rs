@@ -28,7 +28,7 @@ pub fn volume_size(volume: &NamedVolume) -> io::Result<u64> {
 }
 
 /// Measures a directory. One that contains a mount point, or is being removed, counts as empty.
-fn size(path: &Path) -> io::Result<u64> {
+pub(super) fn size(path: &Path) -> io::Result<u64> {
     worker_files::disk_usage(path).or_else(|error| match error.kind() {
         io::ErrorKind::CrossesDevices | io::ErrorKind::NotFound => Ok(0),
         _ => Err(error),

@@ -2,6 +2,7 @@
 //! stay texts with their places: whoever uses them reads them.
 
 mod autoscale;
+mod backup;
 mod build;
 mod check;
 mod confinement;
@@ -22,6 +23,7 @@ mod service;
 mod volumes_from;
 
 pub use autoscale::{Autoscale, ScheduledBounds};
+pub use backup::Backup;
 pub use build::{Build, PullPolicy};
 pub use confinement::Confinement;
 pub use deploy::{Deploy, Placement, Resources, RestartPolicy, Rollout, UpdateConfig};

@@ -1,6 +1,6 @@
 //! The whole project.
 
-use super::{Network, Service};
+use super::{Backup, Network, Service};
 use crate::{
     fields::Fields,
     node::Node,
@@ -46,6 +46,8 @@ pub struct Volume {
     pub driver_opts: Vec<(String, At<String>)>,
     /// Its labels.
     pub labels: Vec<(String, At<String>)>,
+    /// Its backup policy, from `x-backup`.
+    pub backup: Option<At<Backup>>,
 }
 
 /// A secret or a config.
@@ -133,6 +135,7 @@ fn volume(key: At<String>, node: &Node, report: &Report) -> Option<Volume> {
             driver: None,
             driver_opts: vec![],
             labels: vec![],
+            backup: None,
         });
     }
     let fields = Fields::of(node, key.path.clone(), report)?;
@@ -145,6 +148,7 @@ fn volume(key: At<String>, node: &Node, report: &Report) -> Option<Volume> {
         driver: fields.text("driver"),
         driver_opts: fields.pairs("driver_opts"),
         labels: fields.pairs("labels"),
+        backup: Backup::read(&fields, "x-backup"),
     };
     fields.finish();
     Some(volume)

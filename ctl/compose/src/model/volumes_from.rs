@@ -121,6 +121,7 @@ impl Project {
                     driver: None,
                     driver_opts: Vec::new(),
                     labels: Vec::new(),
+                    backup: None,
                 });
             }
             shared.push(mount.clone());

@@ -6,8 +6,8 @@ use crate::{
 };
 use manager::recovery::backup::{Folder, Stored};
 use proto::wire::{
-    InitResponse, ListBackupsRequest, ListBackupsResponse, RestoreBackupRequest, StoredBackup,
-    node_backups_server,
+    InitResponse, ListBackupsRequest, ListBackupsResponse, RestoreBackupRequest, RestoreFromBucketRequest,
+    RestoreFromBucketResponse, StoredBackup, node_backups_server,
 };
 use std::io::{self, Cursor, Read};
 use tokio::sync::mpsc;
@@ -45,6 +45,20 @@ impl node_backups_server::NodeBackups for LocalBackups {
         let file = Box::new(MessageReader::new(data, messages));
         let node = self.node.clone();
         Ok(Response::new(made(to_its_end(async move { node.restore(file, options).await }).await?)))
+    }
+
+    async fn restore_from_bucket(
+        &self,
+        request: Request<RestoreFromBucketRequest>,
+    ) -> Result<Response<RestoreFromBucketResponse>, Status> {
+        let (node, request) = (self.node.clone(), request.into_inner());
+        let (cluster, at, warnings) =
+            to_its_end(async move { node.restore_from_bucket(request).await }).await?;
+        Ok(Response::new(RestoreFromBucketResponse {
+            cluster: Some(made(cluster)),
+            created_at: at.0,
+            warnings,
+        }))
     }
 }
 

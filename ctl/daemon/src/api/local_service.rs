@@ -421,6 +421,7 @@ fn of_node(error: NodeError) -> Status {
         | NodeError::Vault(VaultError::Locked { .. } | VaultError::NotLocked)
         | NodeError::Backup(_)
         | NodeError::BackupBlobs(_)
+        | NodeError::Bucket(_)
         | NodeError::Refound(ForceNewClusterError::NoCluster | ForceNewClusterError::Gap(_))
         | NodeError::Listen { .. }
         | NodeError::Enrol(_)

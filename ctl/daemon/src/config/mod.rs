@@ -93,6 +93,11 @@ impl DaemonConfig {
         self.data_dir.join("replicas")
     }
 
+    /// Returns the directory of the restic repositories that this node holds. It outlives the node's membership.
+    pub fn repository_dir(&self) -> PathBuf {
+        self.data_dir.join("repositories")
+    }
+
     /// The directory of the build cache.
     pub fn builder_dir(&self) -> PathBuf {
         self.data_dir.join("builder")

@@ -112,6 +112,11 @@ impl Distribution {
             .map_err(|error| failed(&error))
     }
 
+    /// Returns the node's credentials, while it is in a cluster.
+    pub(crate) fn credentials(&self) -> Result<Credentials, Status> {
+        Ok(self.link()?.credentials)
+    }
+
     fn link(&self) -> Result<Link, Status> {
         self.state().link.clone().ok_or_else(|| Status::unavailable("this node is not part of a cluster"))
     }
@@ -121,7 +126,7 @@ impl Distribution {
         self.leader_channel().map(DistributionClient::new)
     }
 
-    fn leader_channel(&self) -> Result<Channel, Status> {
+    pub(crate) fn leader_channel(&self) -> Result<Channel, Status> {
         let channel = self.link()?.managers.session_channel();
         channel.ok_or_else(|| Status::unavailable("this node has not reached a manager yet"))
     }
@@ -225,7 +230,7 @@ impl Cluster for Distribution {
 }
 
 /// Awaits a short RPC to the leader.
-async fn ask<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Status> {
+pub(crate) async fn ask<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Status> {
     let timed_out = |_| Status::unavailable(format!("no response within {LEADER_TIMEOUT:?}"));
     Ok(timeout(LEADER_TIMEOUT, call).await.map_err(timed_out)??.into_inner())
 }

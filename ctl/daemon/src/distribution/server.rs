@@ -81,6 +81,14 @@ impl Distribution {
         .map(drop)
     }
 
+    /// Checks that the caller is the leader. Any failure but a denial is `UNAVAILABLE`, which the leader retries.
+    pub(crate) async fn authorize_leader(&self, peer: NodeId) -> Result<(), Status> {
+        self.authorize(peer, None).await.map_err(|status| match status.code() {
+            Code::PermissionDenied => status,
+            _ => Status::unavailable(status.message()),
+        })
+    }
+
     /// Checks that the caller is the leader, and waits for this node's session after a restart or an election. Fails with
     /// `FAILED_PRECONDITION`, which the leader does not retry.
     async fn authorize_export(&self, peer: NodeId, tag: &Reference) -> Result<(), Status> {
@@ -227,7 +235,7 @@ async fn read_chunk(file: &Arc<File>, offset: u64, length: u64) -> Result<Bytes,
     }
 }
 
-fn peer_of<T>(request: &Request<T>) -> Result<NodeId, Status> {
+pub(crate) fn peer_of<T>(request: &Request<T>) -> Result<NodeId, Status> {
     match request.extensions().get::<PeerInfo>().and_then(|peer| peer.identity) {
         Some(Identity::Node(identity)) => Ok(identity.node),
         _ => Err(Status::unauthenticated("this call is for nodes only")),

@@ -5,6 +5,7 @@ pub(crate) mod catalog_lookup;
 pub(crate) mod cluster_push;
 pub(crate) mod events;
 pub(crate) mod lookup;
+pub(crate) mod prefetch;
 pub(crate) mod push;
 pub(crate) mod registries;
 pub(crate) mod resolve;

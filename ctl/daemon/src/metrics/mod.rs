@@ -10,6 +10,7 @@ mod figures;
 mod health;
 mod machine;
 mod requests;
+mod volumes;
 
 use crate::node::Node;
 use figures::Figures;
@@ -135,6 +136,8 @@ async fn all(node: &Node) -> String {
             let state = manager.store().snapshot();
             cluster::tell(&mut figures, &state, leads);
             certificates::collect(&mut figures, &manager_core::certificates::list(&state, Clock::wall()));
+            let backups = manager_core::backups::list(&state, None, &Default::default(), Clock::wall());
+            volumes::collect(&mut figures, &backups.volumes);
         }
     }
     if let Some(agent) = node.running_engine() {

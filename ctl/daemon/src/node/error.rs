@@ -90,6 +90,9 @@ pub enum NodeError {
     /// The images of a backup cannot be restored.
     #[error(transparent)]
     BackupBlobs(#[from] RestoreBlobsError),
+    /// The copy in a bucket cannot be restored.
+    #[error("cannot restore from the bucket: {0}")]
+    Bucket(String),
     /// The cluster can't be founded anew.
     #[error(transparent)]
     Refound(#[from] ForceNewClusterError),

@@ -14,6 +14,7 @@
 
 pub(crate) mod agent;
 pub(crate) mod at_work;
+mod bucket;
 mod database_recovery;
 mod engine;
 mod error;
@@ -38,6 +39,7 @@ use crate::{
     distribution::Distribution,
     identity::{IdentityStore, Membership, engine_id::EngineIdFile},
     managers::Managers,
+    repositories::Repositories,
 };
 use agent::Agent;
 use engine::Engine;
@@ -86,6 +88,8 @@ pub struct Node {
     services: Arc<dyn Services>,
     /// The node's part in image distribution.
     pub(crate) distribution: Distribution,
+    /// The restic repositories that the node holds or uses.
+    pub(crate) repositories: Repositories,
     /// The node's builder and its cache.
     pub(crate) build_cache: BuildCache,
     identity: IdentityStore,
@@ -168,8 +172,10 @@ impl Node {
     pub(crate) fn new(config: DaemonConfig, services: Arc<dyn Services>) -> Self {
         let vault = Vault::new(config.data_key());
         let identity = IdentityStore::new(config.identity_dir(), vault.clone());
+        let distribution = Distribution::new(&config);
         Self {
-            distribution: Distribution::new(&config),
+            repositories: Repositories::new(&config, distribution.clone()),
+            distribution,
             build_cache: BuildCache::new(&config),
             engine_id_file: EngineIdFile::new(&config.data_dir),
             engine: Arc::new(Engine::new()),
@@ -378,6 +384,7 @@ impl Node {
             registries: self.services.image_lookup(self),
             node_services: self.services.manager_routes(self),
             blobs: Arc::new(self.distribution.clone()),
+            bucket: Arc::new(bucket::ClusterCopies::new(self)),
         }
     }
 

@@ -3,6 +3,7 @@
 use super::{
     Node, NodeError, Parts,
     at_work::{at_work, others},
+    bucket::ClusterCopies,
     finish,
     init::{Initialized, certificate, first_node, new_membership, tokens_of},
     listen,
@@ -11,20 +12,25 @@ use crate::{
     identity::{Membership, address, address_change::Given, cluster_generation::ClusterGeneration},
     managers::{Managers, remember},
 };
+use futures::future::BoxFuture;
 use manager::{
     Manager, StartError, Successor,
     clock::Clock,
     recovery::{
         autolock::lock_all,
-        backup::{self, BackupKey},
+        backup::{self, BackupKey, Header},
         force_new_cluster,
     },
+};
+use manager_core::{
+    backups::recovery::{self, Recovery},
+    state::State,
 };
 use pki::Credentials;
 use proto::{
     error_chain::full_chain,
-    model::{Availability, Cluster, ClusterSpec, Problems, Role},
-    wire::{self, InitRequest, RestoreOptions},
+    model::{Availability, BackupTarget, Cluster, ClusterSpec, Problems, Role, Timestamp},
+    wire::{self, InitRequest, RestoreFromBucketRequest, RestoreOptions},
 };
 use std::{
     io::Read,
@@ -35,6 +41,8 @@ use tracing::{info, warn};
 
 /// How long the only manager may take to lead.
 const LEADING_TIME_MAX: Duration = Duration::from_secs(20);
+const MISSING_IMAGES: &str =
+    "the bucket lacks some images: load or push those that have no copy in `shoal image ls --cluster`";
 
 /// Rejects settings for routes and the data path, because the cluster keeps its own.
 fn check_kept_settings(spec: &wire::ClusterSpec) -> Result<(), Problems> {
@@ -105,7 +113,7 @@ impl Node {
         Ok(initialized(membership, &cluster))
     }
 
-    /// Makes a cluster of a backup, with this node as its only manager.
+    /// Restores a cluster from a backup file, with this node as its only manager.
     pub async fn restore(
         &self,
         file: Box<dyn Read + Send>,
@@ -113,6 +121,48 @@ impl Node {
     ) -> Result<Initialized, NodeError> {
         let _turn = self.turn.lock().await;
         self.check_outside()?;
+        let (key, membership) = self.read_restore_options(&options)?;
+        let opened = tokio::task::spawn_blocking(move || backup::read_state(file, &key)).await;
+        let (header, state, blobs) = opened.map_err(|error| NodeError::Needed(error.to_string()))??;
+        let store_blobs = async { self.distribution.restore_blobs(blobs).await.map_err(NodeError::from) };
+        Box::pin(self.restore_state(&header, state, membership, Box::pin(store_blobs))).await
+    }
+
+    /// Restores the newest copy in a bucket, in standby. Also returns the time of the copy, and warnings.
+    pub async fn restore_from_bucket(
+        &self,
+        request: RestoreFromBucketRequest,
+    ) -> Result<(Initialized, Timestamp, Vec<String>), NodeError> {
+        let _turn = self.turn.lock().await;
+        self.check_outside()?;
+        let RestoreFromBucketRequest { options, target, nodes_lost, hold } = request;
+        let (key, membership) = self.read_restore_options(&options.unwrap_or_default())?;
+        let target = BackupTarget::try_from(target.unwrap_or_default());
+        let target = target.map_err(|error| NodeError::Bucket(error.to_string()))?;
+        let failed = |status: tonic::Status| NodeError::Bucket(status.message().to_owned());
+        let (copies, mut warnings) = (ClusterCopies::new(self), Vec::new());
+        let (header, mut state, staging) = copies.download(&target, &key).await.map_err(failed)?;
+        let listings = copies.list_volumes(&state, &target, &key, &mut warnings).await;
+        let recovery = Recovery { target, listings, nodes_lost, hold, copied_at: header.created_at };
+        let prepared = recovery::prepare(&mut state, &recovery, Clock::wall());
+        warnings.extend(prepared.map_err(|error| NodeError::Bucket(error.to_string()))?);
+        let catalog = state.catalog().clone();
+        let store_blobs: BoxFuture<'_, Result<(), NodeError>> = Box::pin(async {
+            if !copies.import_blobs(staging, &catalog).await.map_err(failed)? {
+                warnings.push(MISSING_IMAGES.to_owned());
+            }
+            Ok(())
+        });
+        let restored = Box::pin(self.restore_state(&header, state, membership, store_blobs)).await;
+        let restored = restored.map_err(|error| match error {
+            NodeError::AtWork(_) => NodeError::Bucket(format!("{error}; for a drill, add --nodes-lost")),
+            other => other,
+        })?;
+        Ok((restored, header.created_at, warnings))
+    }
+
+    /// Returns the backup key, and a new membership with the requested addresses.
+    fn read_restore_options(&self, options: &RestoreOptions) -> Result<(BackupKey, Membership), NodeError> {
         let mut problems = Problems::default();
         let key = problems.take("--key-file", options.key.parse::<BackupKey>());
         let advertise = self.config.advertised(&options.advertise_addr);
@@ -120,15 +170,21 @@ impl Node {
         let addresses = address::read(given, None, &mut problems);
         let given = Given::new(given, &self.config.advertise_addr);
         let (key, addresses) = finish(key.zip(addresses), problems)?;
-        let opened = tokio::task::spawn_blocking(move || backup::read_state(file, &key)).await;
-        let (header, state, blobs) = opened.map_err(|error| NodeError::Needed(error.to_string()))??;
+        Ok((key, new_membership(addresses, given)))
+    }
+
+    /// Starts a cluster from a state, unless one of the state's managers is running. The caller holds the turn.
+    async fn restore_state(
+        &self,
+        header: &Header,
+        state: State,
+        membership: Membership,
+        store_blobs: BoxFuture<'_, Result<(), NodeError>>,
+    ) -> Result<Initialized, NodeError> {
         let before = state.cluster().cloned().ok_or(NodeError::NothingLeft)?;
 
-        let membership = Membership {
-            cluster: before.id,
-            node_access: before.spec.node_access,
-            ..new_membership(addresses, given)
-        };
+        let membership =
+            Membership { cluster: before.id, node_access: before.spec.node_access, ..membership };
         let material = certificate(&membership, &before, SystemTime::now()).await?;
         let credentials = Credentials::new(material.clone())?;
         let managers = state.nodes().filter_map(|node| Some(node.manager.as_ref()?.addr.clone())).collect();
@@ -139,7 +195,7 @@ impl Node {
         node.description = Some(self.first_description(&membership));
         let config = self.manager_config(&membership, &credentials);
         let begun = async {
-            self.distribution.restore_blobs(blobs).await?;
+            store_blobs.await?;
             let cluster = force_new_cluster::restore(&config, state, node, Clock::start().now()).await?;
             let following =
                 ClusterGeneration { generation: cluster.generation.number, ..ClusterGeneration::default() };

@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 /// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Create a backup now, in a file or in every manager's backup directory
+    /// Create a backup now, in a file, or in every manager's backup directory and the bucket
     Create(CreateArgs),
     /// List the backups on this node
     #[command(visible_alias = "list")]
@@ -15,10 +15,64 @@ pub enum BackupCommand {
     /// Restore a cluster from a backup, with this node as its only manager
     ///
     /// Nodes reconnect if this node has the address of a manager that they know. Their containers keep
-    /// running; containers that are not in the backup are stopped after ten minutes.
-    Restore(RestoreArgs),
+    /// running; containers that are not in the backup are stopped after ten minutes. A cluster that is
+    /// restored from a bucket is in standby until 'shoal swarm backup resume'.
+    Restore(Box<RestoreArgs>),
     /// Print the backup encryption key; store it outside the cluster
     Key,
+    /// Manage the S3-compatible bucket that stores the cluster state, images and volume snapshots
+    #[command(subcommand)]
+    Target(TargetCommand),
+    /// End the standby after a restore from a bucket; the original cluster must no longer use the bucket
+    Resume(ResumeArgs),
+}
+
+/// Subcommands of `swarm backup target`.
+#[derive(Debug, Subcommand)]
+pub enum TargetCommand {
+    /// Set the bucket or its credentials, and copy the cluster state to it
+    Set(TargetSetArgs),
+    /// Stop using the bucket, and leave its content
+    #[command(visible_alias = "remove")]
+    Rm,
+    /// Show the bucket, and when the cluster state was last copied to it
+    Show,
+}
+
+/// Options of `swarm backup target set`.
+#[derive(Debug, Args)]
+pub struct TargetSetArgs {
+    /// Bucket options.
+    #[command(flatten)]
+    pub bucket: BucketArgs,
+    /// The bucket.
+    #[arg(requires = "access_key", help = "Bucket URL (s3:https://HOST/BUCKET[/PREFIX])")]
+    pub url: String,
+}
+
+/// Access to a bucket. The secret key is never an argument, because other local users could read it.
+#[derive(Debug, Args)]
+pub struct BucketArgs {
+    /// Access key ID for the bucket
+    #[arg(long, value_name = "ID", requires = "secret_key_stdin")]
+    pub access_key: Option<String>,
+    /// Read the secret access key from stdin
+    #[arg(long, requires = "access_key")]
+    pub secret_key_stdin: bool,
+    /// Region of the bucket [default: detected]
+    #[arg(long, requires = "access_key")]
+    pub region: Option<String>,
+    /// PEM file with the CA certificates of the bucket's server [default: the system's]
+    #[arg(long, value_name = "FILE", requires = "access_key")]
+    pub ca_file: Option<String>,
+}
+
+/// Options of `swarm backup resume`.
+#[derive(Debug, Args)]
+pub struct ResumeArgs {
+    /// Only end the hold of 'restore --hold', and stay in standby
+    #[arg(long)]
+    pub services: bool,
 }
 
 /// Options of `swarm backup create`.
@@ -67,7 +121,16 @@ pub struct RestoreArgs {
     /// Address for container traffic from other nodes [default: the advertised address]
     #[arg(long, value_name = "ADDRESS")]
     pub data_path_addr: Option<String>,
-    /// Backup file
+    /// Bucket options.
+    #[command(flatten)]
+    pub bucket: BucketArgs,
+    /// Remove the backup's nodes without contacting them, and restore their volumes from the bucket
+    #[arg(long, requires = "access_key")]
+    pub nodes_lost: bool,
+    /// Start no task and restore no volume until 'shoal swarm backup resume', so that nodes can join first
+    #[arg(long, requires = "access_key")]
+    pub hold: bool,
+    /// Backup file, or the URL of a bucket
     pub file: String,
 }
 

@@ -27,6 +27,11 @@ pub async fn warning(client: &Client, node: &str, departure: Departure) -> Resul
     }
 }
 
+/// Whether the data is a volume, not a host path, and a service needs it.
+pub fn is_used_volume(data: &NodeData) -> bool {
+    !data.name.starts_with('/') && !data.services.is_empty()
+}
+
 fn describe(node: &str, data: &[NodeData], departure: Departure) -> Option<String> {
     if data.is_empty() {
         return None;
@@ -40,13 +45,19 @@ fn describe(node: &str, data: &[NodeData], departure: Departure) -> Option<Strin
         let waiting = if services.is_empty() { "no service".to_owned() } else { services.join(", ") };
         lines.push(format!("  {kind} {name}: {waiting} will wait for it"));
     }
+    if data.iter().any(is_used_volume) {
+        lines.push(match departure {
+            Departure::Drain => format!("To move the volumes: shoal node drain --move-volumes {node}"),
+            Departure::Removal => "To restore a snapshot: shoal volume restore NAME".to_owned(),
+        });
+    }
     if data.iter().any(|data| !data.services.is_empty()) {
         lines.push(match departure {
             Departure::Drain => {
                 format!("To resume on this node: shoal node update --availability active {node}")
             }
             Departure::Removal => {
-                "To restore a volume: shoal volume import --node NODE -i FILE NAME".to_owned()
+                "To restore an archive: shoal volume import --node NODE -i FILE NAME".to_owned()
             }
         });
         lines.push("To use a copy on another node: shoal volume adopt --node NODE NAME".to_owned());
@@ -74,5 +85,16 @@ To use a copy on another node: shoal volume adopt --node NODE NAME
 To start without the data: shoal service leave-data SERVICE";
         assert_eq!(describe("w1", &data, Departure::Drain).unwrap(), expected);
         assert_eq!(describe("w1", &[], Departure::Removal), None);
+    }
+
+    #[test]
+    fn the_first_remedy_for_a_volume_keeps_its_data() {
+        let data = [NodeData { name: "db".into(), services: vec!["db".into()] }];
+        for (departure, remedy) in [
+            (Departure::Drain, "To move the volumes: shoal node drain --move-volumes w1"),
+            (Departure::Removal, "To restore a snapshot: shoal volume restore NAME"),
+        ] {
+            assert_eq!(describe("w1", &data, departure).unwrap().lines().nth(2), Some(remedy));
+        }
     }
 }

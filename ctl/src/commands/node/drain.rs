@@ -1,14 +1,14 @@
 //! `node drain`.
 
-use super::{Session, own_name, update};
+use super::{Session, data, own_name, update};
 use crate::{
     args::node::{DrainArgs, UpdateArgs},
     client::Client,
-    commands::several::Refusals,
+    commands::{cluster_volumes, retry, several::Refusals, volume_backups::operation::Operations},
     error::CliError,
     output::drains,
 };
-use proto::wire::{GetNodeRequest, ListTasksRequest, NodeState, Task};
+use proto::wire::{GetNodeRequest, ListNodeDataRequest, ListTasksRequest, NodeState, Task};
 use std::time::{Duration, Instant};
 
 /// How often it is looked what is left on a node.
@@ -25,6 +25,9 @@ pub async fn run(session: &Session, args: DrainArgs) -> Result<(), CliError> {
         ..UpdateArgs::default()
     };
     update::check(&change)?;
+    if args.move_volumes {
+        return Box::pin(drain_with_volumes(session, &args.nodes, &change)).await;
+    }
     let client = session.client().await?;
     let mut refusals = Refusals::default();
     let mut drained = Vec::new();
@@ -40,6 +43,53 @@ pub async fn run(session: &Session, args: DrainArgs) -> Result<(), CliError> {
         session.printer.line(node)?;
     }
     refusals.finish()
+}
+
+/// Empties one node at a time. Its volumes move first, because a drain would stop their services for the whole copy.
+async fn drain_with_volumes(
+    session: &Session,
+    nodes: &[String],
+    change: &UpdateArgs,
+) -> Result<(), CliError> {
+    let mut operations = Operations::connect(session).await?;
+    cluster_volumes::require_records(&operations.client).await?;
+    for node in nodes {
+        let moved = move_volumes(session, &mut operations, node).await;
+        moved.inspect_err(|_| session.printer.warning(&format!("node {node} was not drained")))?;
+        update::carry_out(session, &operations.client, node, change).await?;
+        // Waiting only reads.
+        tokio::select! {
+            emptied = wait(session, &operations.client, node) => emptied?,
+            _ = operations.interrupts.recv() => {
+                return Err(CliError::Canceled(format!("node {node} continues to drain: see 'shoal node ps {node}'")));
+            }
+        }
+        session.printer.line(node)?;
+    }
+    Ok(())
+}
+
+/// Moves the volumes that services would otherwise wait for.
+async fn move_volumes(
+    session: &Session,
+    operations: &mut Operations<'_>,
+    node: &str,
+) -> Result<(), CliError> {
+    let request = ListNodeDataRequest { node: own_name::resolve(&operations.client, node).await? };
+    let data = retry::until_over(session, &mut operations.client, async |client: &Client| {
+        Ok(Some(client.inventory().list_node_data(request.clone()).await?.into_inner().data))
+    })
+    .await?;
+    let mut moved: Vec<String> = Vec::new();
+    for volume in data.into_iter().filter(data::is_used_volume) {
+        // Volumes that are mounted together move together.
+        if !moved.contains(&volume.name) {
+            let operation =
+                operations.relocate(&volume.name, Some(request.node.clone()), String::new()).await?;
+            moved.extend(operation.volumes);
+        }
+    }
+    Ok(())
 }
 
 /// Waits until a node is empty, and tells how far it is. Of one that is down nobody hears that its tasks have ended.

@@ -10,14 +10,15 @@ use crate::{
     commands::{cluster_support, payload::content},
     error::{CliError, ComposeErrors},
     stack::{
-        self, deployed, fixed_addresses, kernel_options, one_shot, project_files::Checkout, rejected,
-        split_keys, stack_spec,
+        self, backups, deployed, fixed_addresses, kernel_options, one_shot, project_files::Checkout,
+        rejected, split_keys, stack_spec,
     },
 };
 use compose::{Loaded, Report, Source};
 use proto::{
     content_digest::{Algorithm, ContentDigest},
     convert::check_stack_size,
+    model::cluster::VOLUMES_LEVEL,
     wire::{ApplyStackRequest, Content, GetClusterRequest, ListNetworksRequest, ServiceSpec, StackSpec},
 };
 use std::{collections::BTreeMap, path::Path};
@@ -115,6 +116,13 @@ fn env_files(args: &ProjectArgs, working_dir: &str) -> Vec<String> {
 impl Read {
     /// Rejects the keys that need a higher feature level than the cluster has.
     pub async fn require_support(&self, client: &Client, spec: &StackSpec) -> Result<(), CliError> {
+        let policies = backups::unsupported(&self.loaded.project, &self.report);
+        if !policies.is_empty()
+            && cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level
+                < VOLUMES_LEVEL
+        {
+            return Err(ComposeErrors(policies).into());
+        }
         let problems = cluster_support::unsupported_in_stack(client, spec).await?;
         if problems.is_empty() {
             return Ok(());
@@ -214,6 +222,7 @@ impl Read {
             contents,
             release: Some(Default::default()),
             implicit_volumes,
+            volume_backups: backups::policies(project, &self.stack, &self.report),
             external_volumes: stack::external_volumes(project, &self.stack),
             ..Default::default()
         };

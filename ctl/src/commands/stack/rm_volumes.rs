@@ -4,7 +4,7 @@ use super::Session;
 use crate::{
     args::stack::RmArgs,
     client::Client,
-    commands::{cluster_volumes, confirmation, several::Refusals},
+    commands::{cluster_volumes, confirmation, several::Refusals, volume_backups},
     error::CliError,
     output::{
         cluster_volumes::{LISTING, row},
@@ -44,8 +44,9 @@ pub async fn confirm(
         ));
     }
     if !args.force && !defined.is_empty() {
-        let table =
-            render(&LISTING, &Format::choose(&LISTING, None, false), defined.iter().map(row).collect())?;
+        let backups = volume_backups::overview(client).await.map_err(CliError::cluster)?;
+        let rows = defined.iter().map(|copy| row(copy, &backups)).collect();
+        let table = render(&LISTING, &Format::choose(&LISTING, None, false), rows)?;
         let subject = format!(" these volumes and all their data:\n{}", table.trim_end());
         confirmation::ask(&session.printer, &confirmation::prune_question(&subject, &[]))?;
     }

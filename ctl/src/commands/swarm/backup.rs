@@ -1,15 +1,17 @@
 //! `swarm backup`.
 
-use super::Session;
+use super::{Session, bucket};
 use crate::{
     args::swarm::backup::{BackupCommand, CreateArgs, KeyArgs, LsArgs, RestoreArgs, VerifyArgs},
+    client::Client,
     error::CliError,
     output::{backups, listing, sizes, times},
 };
 use ::daemon::backup::{BackupError, BackupKey, Header, KeyError, VerifyError, verify, whole_file};
 use proto::wire::{
-    ExportBackupRequest, GetBackupKeyRequest, ListBackupsRequest, ListBackupsResponse, RestoreBackupRequest,
-    RestoreOptions, StartBackupRequest,
+    ExportBackupRequest, GetBackupKeyRequest, ListBackupsRequest, ListBackupsResponse,
+    ListVolumeBackupsResponse, RestoreBackupRequest, RestoreFromBucketRequest, RestoreOptions,
+    StartBackupRequest,
 };
 use std::{
     fs::File,
@@ -87,6 +89,29 @@ pub enum BackupFault {
     /// The stream ended early.
     #[error("the manager sent an incomplete backup, so no file was written: try again")]
     Incomplete,
+    /// The feature level is too low.
+    #[error("this cluster does not support a bucket yet: upgrade all managers")]
+    BucketUnsupported,
+    /// No bucket is set.
+    #[error("the cluster has no bucket: set one with 'shoal swarm backup target set'")]
+    NoBucket,
+    /// Both keys would be read from stdin.
+    #[error(
+        "--key-file - conflicts with --secret-key-stdin: put the backup key in a file or in {KEY_VARIABLE}"
+    )]
+    StdinTwice,
+    /// The leader failed to write to the bucket.
+    #[error("the backup to the bucket failed, and will be retried: {0}")]
+    NotCopied(String),
+    /// The automatic restore of volumes failed.
+    #[error(
+        "the cluster was restored, but not all volumes; they will be retried, or use 'shoal volume restore':\n{}",
+        .0.join("\n")
+    )]
+    VolumesNotRestored(Vec<String>),
+    /// The wait for services timed out.
+    #[error("the cluster was restored, but some services are not running yet: see 'shoal status'")]
+    ServicesNotRunning,
 }
 
 /// Carries a command out.
@@ -98,7 +123,9 @@ pub async fn run(session: &Session, command: BackupCommand) -> Result<(), CliErr
         BackupCommand::Create(CreateArgs { file: None, .. }) => create(session).await,
         BackupCommand::Ls(args) => ls(session, args).await,
         BackupCommand::Verify(args) => try_out(session, args).await,
-        BackupCommand::Restore(args) => restore(session, args).await,
+        BackupCommand::Restore(args) => restore(session, *args).await,
+        BackupCommand::Target(command) => Box::pin(bucket::target(session, command)).await,
+        BackupCommand::Resume(args) => Box::pin(bucket::resume(session, args)).await,
         BackupCommand::Key => Ok(session.printer.line(&key_of_cluster(session).await?)?),
     }
 }
@@ -139,21 +166,38 @@ async fn export(session: &Session, path: &Path, with_images: bool) -> Result<(),
     Ok(())
 }
 
-/// Has every manager write a backup, and waits for this node's.
+/// Starts a backup on every manager, and waits for this node's file and the bucket's copy.
 async fn create(session: &Session) -> Result<(), CliError> {
-    // Who can't be told of this node's, as over a context, begins none.
-    listed(session).await?;
-    let mut backups = session.client().await?.backups();
-    let begun = backups.start_backup(StartBackupRequest {}).await.map_err(CliError::cluster)?.into_inner();
+    let client = session.client().await?;
+    let is_writable = |it: &ListVolumeBackupsResponse| !it.target_url.is_empty() && !it.is_standby;
+    let url = bucket::status(&client).await.map(|status| status.filter(is_writable).map(|it| it.target_url));
+    // A context cannot list a node's files, so without a bucket it has no result to wait for.
+    let (is_local, url) = match (listed(session).await, url) {
+        (Ok(_), url) => (true, url?),
+        (Err(_), Ok(Some(url))) => (false, Some(url)),
+        (Err(error), _) => return Err(error),
+    };
+    let begun =
+        client.backups().start_backup(StartBackupRequest {}).await.map_err(CliError::cluster)?.into_inner();
+    if is_local {
+        session.printer.line(&wait_for_file(session, begun.created_at).await?)?;
+    }
+    if let Some(url) = url {
+        bucket::wait_for_copy(&client, begun.created_at).await?;
+        session.printer.note(&format!("Copied the cluster state and images to {url}"));
+    } else if begun.omits_images {
+        session.printer.note(OMITS_IMAGES);
+    }
+    Ok(())
+}
+
+/// Waits for this node's backup from `since` or later, and returns its path.
+async fn wait_for_file(session: &Session, since: i64) -> Result<String, CliError> {
     let until = Instant::now() + WRITE_TIME_MAX;
     loop {
         let listed = listed(session).await?.backups;
-        if let Some(written) = listed.iter().find(|backup| backup.created_at >= begun.created_at) {
-            session.printer.line(&written.path)?;
-            if begun.omits_images {
-                session.printer.note(OMITS_IMAGES);
-            }
-            return Ok(());
+        if let Some(written) = listed.iter().find(|backup| backup.created_at >= since) {
+            return Ok(written.path.clone());
         }
         if Instant::now() > until {
             return Err(BackupFault::NotWritten.into());
@@ -198,17 +242,24 @@ async fn try_out(session: &Session, args: VerifyArgs) -> Result<(), CliError> {
 }
 
 async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
+    if args.bucket.access_key.is_some() || (args.file.starts_with("s3:") && !Path::new(&args.file).exists()) {
+        if args.bucket.secret_key_stdin && args.key.key_file.as_deref() == Some("-") {
+            return Err(BackupFault::StdinTwice.into());
+        }
+        let request = RestoreFromBucketRequest {
+            options: Some(restore_options(&args)?),
+            target: Some(bucket::read_target(args.file, args.bucket)?),
+            nodes_lost: args.nodes_lost,
+            hold: args.hold,
+        };
+        return Box::pin(bucket::restore(session, request)).await;
+    }
     let failed = |source| BackupFault::Read { path: PathBuf::from(&args.file), source };
     let file = File::open(&args.file).map_err(failed)?;
     let data = read_piece(&file).map_err(failed)?;
     // The daemon reports an invalid header.
     let omits_images = Header::read(&data).is_ok_and(|(header, _)| header.omits_images);
-    let options = RestoreOptions {
-        key: given_key(&args.key)?.ok_or(BackupFault::NoKey)?,
-        advertise_addr: args.advertise_addr.unwrap_or_default(),
-        listen_addr: args.listen_addr.unwrap_or_default(),
-        data_path_addr: args.data_path_addr.unwrap_or_default(),
-    };
+    let options = restore_options(&args)?;
     let first = RestoreBackupRequest { options: Some(options), data };
     let (report, read_errors) = mpsc::channel();
     let rest = std::iter::from_fn(move || {
@@ -224,12 +275,30 @@ async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
         Err(_) => CliError::node(status),
     });
     let made = made?.into_inner();
-    let lock = super::unlock_key::told(&client).await?;
-    session.printer.data(super::founded_anew(&made) + RESTORED + &lock)?;
+    print_restored(session, &client, super::founded_anew(&made)).await?;
     if omits_images {
         session.printer.note(RESTORED_WITHOUT_IMAGES);
     }
     Ok(())
+}
+
+fn restore_options(args: &RestoreArgs) -> Result<RestoreOptions, BackupFault> {
+    Ok(RestoreOptions {
+        key: given_key(&args.key)?.ok_or(BackupFault::NoKey)?,
+        advertise_addr: args.advertise_addr.clone().unwrap_or_default(),
+        listen_addr: args.listen_addr.clone().unwrap_or_default(),
+        data_path_addr: args.data_path_addr.clone().unwrap_or_default(),
+    })
+}
+
+/// Prints the summary of a restored cluster, and which credentials are valid.
+pub(super) async fn print_restored(
+    session: &Session,
+    client: &Client,
+    summary: String,
+) -> Result<(), CliError> {
+    let lock = super::unlock_key::told(client).await?;
+    Ok(session.printer.data(summary + RESTORED + &lock)?)
 }
 
 async fn key_of_cluster(session: &Session) -> Result<String, CliError> {

@@ -3,6 +3,8 @@
 mod audit;
 #[cfg(feature = "node")]
 pub mod backup;
+#[cfg(feature = "node")]
+mod bucket;
 mod ca;
 mod encryption;
 mod init;

@@ -4,7 +4,7 @@ use super::{Session, encryption, unlock_key};
 use crate::{
     args::swarm::{ClusterArgs, UpdateArgs},
     client::Client,
-    commands::{cluster_support, retry},
+    commands::{cluster_support, retry, volume_backups::policy},
     error::CliError,
     output, spec,
 };
@@ -23,6 +23,7 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     spec::read_acme_ca(&mut args.cluster.edge, |path| compose::text::read(path), &mut problems);
     spec::set_cluster(&args.cluster, &mut ClusterSpec::default(), &mut problems);
     problems.finish(())?;
+    let volume_backup = args.volume_backup.as_deref().map(policy::for_cluster).transpose()?;
     let client = session.client().await?;
     let wanted = |cluster: &Cluster| {
         let mut spec = changed(cluster, &args.cluster);
@@ -42,6 +43,9 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
         if encrypt && is_switching {
             session.printer.note(&output::encryption::port_notice(&spec.data_path.unwrap_or_default()));
         }
+    }
+    if let Some(request) = volume_backup {
+        policy::set(session, &client, request).await?;
     }
     change(&client, wanted).await?;
     session.printer.line("Swarm updated.")?;

@@ -29,6 +29,8 @@ pub enum Goal {
     Rollback,
     /// What was asked for last, whoever did and whenever.
     Present,
+    /// The same spec on restored or moved data. Earlier failures do not count.
+    Restart,
 }
 
 /// How it ended.
@@ -114,6 +116,9 @@ impl Progress {
     pub fn view(&mut self, view: &ServiceView, now_ms: i64) -> Option<Step> {
         let service = view.service.as_ref().filter(|service| service.version >= self.version)?;
         let slots = slots::of(view, service);
+        if self.goal == Goal::Restart && self.seen_first.is_none() {
+            self.trouble.excuse(&slots);
+        }
         let seen_first = self.seen_first.get_or_insert_with(|| up_to_date(&slots));
         let came_up = slots.iter().any(|slot| slot.arrived && !seen_first.contains(&slot.key));
         self.trouble.note(service, &slots, now_ms);

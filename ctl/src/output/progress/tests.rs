@@ -254,6 +254,16 @@ fn tries_from_before_the_change_do_not_count() {
 }
 
 #[test]
+fn after_a_restore_only_new_rejections_count() {
+    let service = service(1);
+    let tries: Vec<Task> = (0..6).map(|nth| task("1", nth, TaskState::Rejected, "no volume")).collect();
+    let mut progress = Progress::new(Goal::Restart, &service, BTreeMap::new());
+    assert_eq!(progress.view(&view(&service, &tries[..3]), NOW_MS).unwrap().outcome, None);
+    let outcome = progress.view(&view(&service, &tries), NOW_MS).unwrap().outcome;
+    assert_eq!(reason(outcome), "web.1 was rejected 3 times: no volume");
+}
+
+#[test]
 fn a_slot_that_recovers_is_not_given_up() {
     let service = service(2);
     let failed: Vec<Task> = (0..4).map(|nth| task("1", nth, TaskState::Failed, "exit 1")).collect();

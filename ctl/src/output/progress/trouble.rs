@@ -6,7 +6,7 @@ use super::{
 };
 use crate::output::tasks;
 use proto::wire::{Service, Task, TaskState, restart_policy::Condition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Tasks rejected in one place before we give up: a node that can't start it three times never will.
 pub const TRIES_REJECTED: usize = 3;
@@ -36,6 +36,8 @@ pub struct Trouble {
     /// The newest of them made for the change: when it was made, and its id. Kept after a rollback,
     /// when it is no task of the present version any more.
     last: Option<(i64, String)>,
+    /// The IDs of the tasks whose failures do not count.
+    excused: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -46,6 +48,11 @@ struct Ended {
 }
 
 impl Trouble {
+    /// Excludes the tasks that have already failed from the count.
+    pub fn excuse(&mut self, slots: &[SlotView]) {
+        self.excused = slots.iter().flat_map(|slot| &slot.ended).map(|task| task.id.clone()).collect();
+    }
+
     /// Counts what ended since the view before.
     pub fn note(&mut self, service: &Service, slots: &[SlotView], now_ms: i64) {
         let made_for_it = |task: &&&Task| task.created_at >= service.updated_at;
@@ -65,7 +72,8 @@ impl Trouble {
             let ended = self.places.entry(slot.key.clone()).or_default();
             ended.extend(slot.ended.iter().map(|task| {
                 let rejected = tasks::status(task).state() == TaskState::Rejected;
-                (task.id.clone(), Ended { rejected, counts: task.created_at >= service.updated_at })
+                let counts = task.created_at >= service.updated_at && !self.excused.contains(&task.id);
+                (task.id.clone(), Ended { rejected, counts })
             }));
         }
     }

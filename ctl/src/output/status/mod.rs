@@ -1,22 +1,29 @@
 //! The health summary of `shoal status`.
 
+mod backups;
 mod checks;
 mod ingress;
 #[cfg(test)]
 mod tests;
 
+pub use backups::backup_problem;
 pub use checks::needs_tasks;
 
 use super::quote;
 use proto::wire::{
-    CertificateValidity, EncryptionStatus, ListClusterImagesResponse, ListRoutesResponse, Node, Service, Task,
+    CertificateValidity, EncryptionStatus, ListClusterImagesResponse, ListRoutesResponse,
+    ListVolumeBackupsResponse, Node, Service, Task,
 };
 use serde::Serialize;
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 use web::wording::HealthCheck;
 
 /// Problems printed per check, so that the summary fits on one screen. JSON has all of them.
 const PROBLEMS_SHOWN: usize = 5;
+const VOLUMES_SHOWN: usize = 5;
+
+const BACKUPS: &str = "Backups";
+const IMAGES: &str = "Images";
 
 /// The cluster objects that the summary is computed from.
 #[derive(Debug, Default)]
@@ -33,6 +40,8 @@ pub struct Observed {
     pub images: ListClusterImagesResponse,
     /// The routes, with their certificates and proxies.
     pub routes: ListRoutesResponse,
+    /// The volumes, with their newest good snapshots.
+    pub backups: ListVolumeBackupsResponse,
     /// The state of data path encryption; `None` while it is off.
     pub encryption: Option<EncryptionStatus>,
 }
@@ -48,12 +57,15 @@ pub struct Status {
     services: Option<Check>,
     rollouts: Option<Check>,
     certificates: Option<Check>,
+    /// Also `None` if the cluster has neither data nor a bucket.
+    backups: Option<Check>,
     /// Also `None` if the cluster stores no images.
     images: Option<Check>,
     /// Also `None` without routes.
     routes: Option<Check>,
     /// Also `None` while encryption is off.
     encryption: Option<Check>,
+    volumes: Vec<backups::Volume>,
 }
 
 /// The result of checking one kind of object.
@@ -78,6 +90,20 @@ impl Check {
         problems.sort();
         Self { healthy: problems.is_empty(), summary, problems }
     }
+
+    /// Returns the names and reasons to display. Images with the same reason are merged, because one failed node affects all.
+    fn displayed_problems(&self, title: &str) -> Vec<(String, String)> {
+        if title != IMAGES {
+            return self.problems.iter().map(|it| (it.name.clone(), it.reason.clone())).collect();
+        }
+        let mut by_reason = BTreeMap::<&str, Vec<&str>>::new();
+        self.problems.iter().for_each(|it| by_reason.entry(&it.reason).or_default().push(&it.name));
+        let merged = by_reason.into_iter().map(|(reason, names)| match names[..] {
+            [name] => (name.to_owned(), reason.to_owned()),
+            _ => (format!("{} images", names.len()), reason.to_owned()),
+        });
+        merged.collect()
+    }
 }
 
 impl Status {
@@ -89,11 +115,13 @@ impl Status {
         let rollouts = checks::rollouts(&observed.services);
         let certificates = checks::certificates(observed.root_ca, &observed.nodes, now_ms);
         let certificates = ingress::add_certificates(certificates, &observed.routes, now_ms);
+        let backups = backups::check(&observed.backups, &observed.nodes);
         let images = checks::images(&observed.images);
         let routes = ingress::routes(&observed.routes);
         let encryption = observed.encryption.as_ref().map(ingress::wireguard);
         let healthy = [&quorum, &nodes, &services, &rollouts, &certificates]
             .into_iter()
+            .chain(&backups)
             .chain(&images)
             .chain(&routes)
             .chain(&encryption)
@@ -105,9 +133,11 @@ impl Status {
             services: Some(services),
             rollouts: Some(rollouts),
             certificates: Some(certificates),
+            backups,
             images,
             routes,
             encryption,
+            volumes: backups::volumes(&observed.backups),
         }
     }
 
@@ -122,18 +152,23 @@ impl Status {
             services: None,
             rollouts: None,
             certificates: None,
+            backups: None,
             images: None,
             routes: None,
             encryption: None,
+            volumes: Vec::new(),
         }
     }
 
     /// Returns the checks that have run, for the dashboard.
     pub fn health_checks(&self) -> Vec<HealthCheck> {
         let checks = self.titled().filter_map(|(title, check)| {
-            let Check { summary, problems, .. } = check?;
-            let problems = problems.iter().map(|it| (it.name.clone(), it.reason.clone())).collect();
-            Some(HealthCheck { title, summary: summary.clone(), problems })
+            let check = check?;
+            Some(HealthCheck {
+                title,
+                summary: check.summary.clone(),
+                problems: check.displayed_problems(title),
+            })
         });
         checks.collect()
     }
@@ -141,7 +176,8 @@ impl Status {
     /// Returns the checks that apply to the cluster, in display order.
     fn titled(&self) -> impl Iterator<Item = (&'static str, Option<&Check>)> {
         let optional = [
-            ("Images", self.images.as_ref()),
+            (BACKUPS, self.backups.as_ref()),
+            (IMAGES, self.images.as_ref()),
             ("Routes", self.routes.as_ref()),
             ("Encryption", self.encryption.as_ref()),
         ];
@@ -166,11 +202,21 @@ impl fmt::Display for Status {
             };
             let verdict = if check.healthy { "ok" } else { "PROBLEM" };
             writeln!(f, "{title:<14}{verdict:<9}{}", quote::one_line(&check.summary))?;
-            for Problem { name, reason } in check.problems.iter().take(PROBLEMS_SHOWN) {
+            if title == BACKUPS {
+                for volume in self.volumes.iter().take(VOLUMES_SHOWN) {
+                    writeln!(f, "{:23}{}", "", quote::one_line(&volume.line))?;
+                }
+                if self.volumes.len() > VOLUMES_SHOWN {
+                    let more = self.volumes.len() - VOLUMES_SHOWN;
+                    writeln!(f, "{:23}and {more} more; 'shoal volume ls --cluster' lists all", "")?;
+                }
+            }
+            let problems = check.displayed_problems(title);
+            for (name, reason) in problems.iter().take(PROBLEMS_SHOWN) {
                 writeln!(f, "  {}", quote::one_line(&format!("{name}: {reason}")))?;
             }
-            if check.problems.len() > PROBLEMS_SHOWN {
-                writeln!(f, "  and {} more; --format json lists all", check.problems.len() - PROBLEMS_SHOWN)?;
+            if problems.len() > PROBLEMS_SHOWN {
+                writeln!(f, "  and {} more; --format json lists all", problems.len() - PROBLEMS_SHOWN)?;
             }
         }
         Ok(())

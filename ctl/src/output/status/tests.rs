@@ -2,7 +2,7 @@ use super::*;
 use crate::output::fixtures::{NOW_MS, listed_route, node, route_list, task, web};
 use proto::wire::{
     Availability, ClusterImage, DesiredState, EncryptionStage, JobStatus, ManagerStatus, NodeState,
-    RolloutState, RolloutStatus, TaskState,
+    RolloutState, RolloutStatus, TaskState, VolumeBackupStatus, VolumeSnapshot,
     service_spec::Mode,
     site_certificate::{Source, State},
 };
@@ -33,8 +33,12 @@ fn problems(edit: impl FnOnce(&mut Observed)) -> Vec<String> {
     edit(&mut observed);
     let status = Status::of(&observed, NOW_MS);
     let text = status.to_string();
-    let lines: Vec<String> =
-        text.lines().filter_map(|line| line.strip_prefix("  ")).map(Into::into).collect();
+    let lines: Vec<String> = text
+        .lines()
+        .filter_map(|line| line.strip_prefix("  "))
+        .filter(|line| !line.starts_with(' '))
+        .map(Into::into)
+        .collect();
     assert_eq!(status.healthy, lines.is_empty(), "{text}");
     lines
 }
@@ -231,6 +235,10 @@ fn an_image_with_too_few_copies_is_a_problem_unless_it_is_new() {
             "shoal.internal/app:2: no copy on a running node; start its nodes, or load or push it again",
         ]
     );
+    assert_eq!(
+        problems(|observed| observed.images = listed(vec![image("1", 2, false), image("2", 2, false)])),
+        ["2 images: 2 of 3 copies; check that nodes are up, reachable and have free disk space"]
+    );
 }
 
 #[test]
@@ -284,4 +292,71 @@ fn a_missing_proxy_and_a_blocked_switch_are_problems() {
             "WireGuard: no handshake",
         ]
     );
+}
+
+/// A volume on the worker, with a snapshot that is five minutes old.
+fn database() -> VolumeBackupStatus {
+    VolumeBackupStatus {
+        name: "db".into(),
+        node_id: node(4).id,
+        hostname: "host-4".into(),
+        services: vec!["db".into()],
+        snapshots: vec![VolumeSnapshot { created_at: NOW_MS - 300_000, ..Default::default() }],
+        size_bytes: Some(142_000_000),
+        ..Default::default()
+    }
+}
+
+fn backups_of(volumes: Vec<VolumeBackupStatus>) -> ListVolumeBackupsResponse {
+    ListVolumeBackupsResponse { volumes, now: NOW_MS, ..Default::default() }
+}
+
+#[test]
+fn unprotected_data_is_counted_and_is_no_problem() {
+    let uploads = VolumeBackupStatus {
+        name: "uploads".into(),
+        is_unprotected: true,
+        snapshots: Vec::new(),
+        ..database()
+    };
+    let backups = ListVolumeBackupsResponse { writable_binds: 2, ..backups_of(vec![database(), uploads]) };
+    let status = Status::of(&Observed { backups, ..healthy() }, NOW_MS);
+    let expected = "\
+Backups       ok       1 of 2 volumes backed up; 1 volume and 2 host paths unprotected; no bucket
+                       uploads on host-4: 142MB, no snapshot
+                       db on host-4: 142MB, last snapshot 5 minutes ago
+";
+    assert!(status.healthy && status.to_string().ends_with(expected), "{status}");
+}
+
+#[test]
+fn a_backup_problem_has_the_age_of_the_last_snapshot_and_the_next_step() {
+    let late = || VolumeBackupStatus { is_late: true, ..database() };
+    let down = || VolumeBackupStatus { is_unreachable: true, ..late() };
+    for (volumes, expected) in [
+        (
+            vec![late()],
+            "db: backup is late on a node or in the bucket; last snapshot 5 minutes ago; run 'shoal volume snapshot create db'",
+        ),
+        (
+            vec![VolumeBackupStatus { error: "the disk is full".into(), ..late() }],
+            "db: backup failed (last snapshot 5 minutes ago): the disk is full",
+        ),
+        (
+            vec![down()],
+            "db: its node host-4 is down; last snapshot 5 minutes ago; run 'shoal volume restore --node NODE db'",
+        ),
+        (
+            vec![VolumeBackupStatus { node_id: "gone".into(), hostname: "w9".into(), ..down() }, database()],
+            "db: its node w9 was removed; last snapshot 5 minutes ago; run 'shoal volume restore --from w9 db'",
+        ),
+    ] {
+        assert_eq!(problems(|observed| observed.backups = backups_of(volumes)), [expected]);
+    }
+}
+
+#[test]
+fn standby_is_a_problem_even_without_volumes() {
+    let found = problems(|observed| observed.backups.is_standby = true);
+    assert!(found.len() == 1 && found[0].ends_with("'shoal swarm backup resume'"), "{found:?}");
 }

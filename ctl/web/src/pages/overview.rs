@@ -33,6 +33,9 @@ fn problems(checks: &[HealthCheck]) -> Markup {
     if count == 0 {
         return ui::notice(Tone::Good, html! { strong { "No problems." } " All checks pass." });
     }
+    // Data comes first: a restore also solves the problems of the services that wait for it.
+    let mut checks: Vec<&HealthCheck> = checks.iter().collect();
+    checks.sort_by_key(|check| check.title != "Backups");
     html! {
         section #problems .card.problems {
             h2.warning { (Tone::Warning.icon()) (count) @if count == 1 { " problem" } @else { " problems" } }
@@ -64,6 +67,7 @@ fn list_of(check: &HealthCheck) -> Page {
     match check.title {
         "Services" | "Rollouts" => Page::Services,
         "Certificates" => Page::Certificates,
+        "Backups" => Page::Volumes,
         "Images" => Page::Images,
         "Routes" => Page::Routes,
         _ => Page::Nodes,
@@ -73,7 +77,7 @@ fn list_of(check: &HealthCheck) -> Page {
 fn object_url(check: &HealthCheck, name: &str) -> String {
     match check.title {
         "Services" | "Rollouts" => Page::service(name).url(),
-        "Quorum" | "Nodes" | "Images" => Params::default().with("q", name).url(&list_of(check).url()),
+        "Quorum" | "Nodes" => Params::default().with("q", name).url(&list_of(check).url()),
         _ => list_of(check).url(),
     }
 }

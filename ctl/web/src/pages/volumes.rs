@@ -4,37 +4,84 @@ use crate::{
     api::Api,
     page::Page,
     ui::{
-        self, Context,
+        self, Context, Tone, format,
         list::{List, Row},
     },
 };
 use maud::{Markup, html};
-use proto::wire::{ClusterVolume, ListClusterVolumesRequest, cluster_volume};
-use tonic::Status;
+use proto::wire::{
+    ClusterVolume, ListClusterVolumesRequest, ListVolumeBackupsRequest, ListVolumeBackupsResponse,
+    VolumeBackupStatus, cluster_volume,
+};
+use tonic::{Code, Status};
 
-const LIST: List<6> = List {
+const LIST: List<8> = List {
     noun: "volumes",
-    columns: ["Name", "Node", "Driver", "Used by", "Containers", "Created"],
+    columns: ["Name", "Node", "Driver", "Used by", "Containers", "Size", "Last backup", "Created"],
     hint: (
         "A volume is created when a task mounts it:",
         "shoal service update --mount-add source=data,target=/data web",
     ),
 };
 
+const SET_POLICY: &str = "shoal volume update --backup @daily VOLUME";
+
 pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
     let listed = api.list_cluster_volumes(ListClusterVolumesRequest::default()).await?;
+    let backups = match api.list_volume_backups(ListVolumeBackupsRequest::default()).await {
+        // Older managers have no backups.
+        Err(error) if error.code() == Code::Unimplemented => Default::default(),
+        backups => backups?,
+    };
     Ok(html! {
         (cx.heading("Persistent data on all nodes.", ui::nothing()))
         (ui::missing_nodes(&listed.failures))
-        (LIST.view(cx, &listed.volumes, keywords, |it| row(cx, it)))
+        (notices(cx, &listed.volumes, &backups))
+        (LIST.view(cx, &listed.volumes, keywords, |it| row(cx, it, &backups)))
     })
+}
+
+fn backup_of<'a>(
+    copy: &ClusterVolume,
+    backups: &'a ListVolumeBackupsResponse,
+) -> Option<&'a VolumeBackupStatus> {
+    backups.volumes.iter().find(|it| it.name == copy.name() && it.node_id == copy.node_id)
+}
+
+/// Renders the backup problems with their remedies, the running operations, and the count of unprotected volumes.
+fn notices(cx: &Context, copies: &[ClusterVolume], backups: &ListVolumeBackupsResponse) -> Markup {
+    let problems = copies.iter().filter_map(|copy| {
+        let is_lost = copy.status() == cluster_volume::Status::Lost;
+        Some((copy.name(), cx.wording.backup_problem(backups, backup_of(copy, backups)?, is_lost)?))
+    });
+    let running = backups.operations.iter().filter(|operation| !operation.is_finished);
+    let unprotected = backups.volumes.iter().filter(|volume| volume.is_unprotected).count();
+    html! {
+        @if backups.is_standby {
+            (notice(Tone::Warning, "The cluster is in standby, and schedules no backups.", Some("shoal swarm backup resume")))
+        }
+        @for (name, problem) in problems {
+            (notice(Tone::Warning, &format!("{name}: {}", problem.reason), problem.command.as_deref()))
+        }
+        @for it in running {
+            (notice(Tone::Busy, &format!("{}: {} ({})", it.volumes.join(", "), it.step, it.kind), None))
+        }
+        @if unprotected > 0 {
+            (notice(Tone::Neutral, &format!("Volumes with data and no backup policy: {unprotected}"), Some(SET_POLICY)))
+        }
+    }
+}
+
+fn notice(tone: Tone, text: &str, command: Option<&str>) -> Markup {
+    ui::notice(tone, html! { p { (text) } @if let Some(command) = command { (ui::command(command)) } })
 }
 
 fn keywords(listed: &ClusterVolume) -> String {
     format!("{} {} {}", listed.name(), listed.hostname, listed.services.join(" "))
 }
 
-fn row(cx: &Context, listed: &ClusterVolume) -> Row<6> {
+fn row(cx: &Context, listed: &ClusterVolume, backups: &ListVolumeBackupsResponse) -> Row<8> {
+    let backup = backup_of(listed, backups);
     let volume = listed.volume.clone().unwrap_or_default();
     let cells = [
         ui::text(&volume.name),
@@ -45,7 +92,44 @@ fn row(cx: &Context, listed: &ClusterVolume) -> Row<6> {
         ui::text(&volume.driver),
         ui::service_links(&listed.services),
         ui::text(volume.containers),
+        ui::text(backup.and_then(|it| it.size_bytes).map(format::bytes).unwrap_or_default()),
+        backup.map_or_else(ui::nothing, |it| last_backup(cx, it)),
         html! { @if volume.created_at > 0 { (cx.time(volume.created_at)) } },
     ];
     Row(format!("{}-{}", listed.node_id, volume.name), cells)
+}
+
+fn last_backup(cx: &Context, volume: &VolumeBackupStatus) -> Markup {
+    html! {
+        @if let Some(snapshot) = volume.snapshots.first() { (cx.time(snapshot.created_at)) " " }
+        @if !volume.error.is_empty() { (Tone::Bad.badge("Failed")) }
+        @else if volume.is_late { (Tone::Warning.badge("Late")) }
+        @else if volume.is_unprotected { (Tone::Neutral.badge("Unprotected")) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{context, text};
+    use proto::wire::{Level, VolumeSummary};
+
+    #[test]
+    fn only_the_copy_on_the_failed_node_gets_the_restore_command() {
+        let copies = ["w1", "w2"].map(|node| ClusterVolume {
+            node_id: node.into(),
+            volume: Some(VolumeSummary { name: "db".into(), ..Default::default() }),
+            ..Default::default()
+        });
+        let failed = VolumeBackupStatus {
+            name: "db".into(),
+            node_id: "w2".into(),
+            is_unreachable: true,
+            error: "w2 is down".into(),
+            ..Default::default()
+        };
+        let backups = ListVolumeBackupsResponse { volumes: vec![failed], ..Default::default() };
+        let view = notices(&context(Level::Viewer, ""), &copies, &backups);
+        assert_eq!(text(view), "db: w2 is down shoal volume restore db");
+    }
 }

@@ -76,6 +76,13 @@ fn owners<'a>(state: &'a State, volume: &str) -> BTreeSet<Option<&'a str>> {
             Owner::None => has_unowned_copy = true,
         }
     }
+    // Snapshots reserve the name of a removed volume for its restore.
+    if !has_unowned_copy && owners.is_empty() {
+        owners.extend(state.backups().sets_named(volume).map(|set| match &set.owner {
+            Owner::Stack(stack) => Some(stack.as_str()),
+            Owner::None | Owner::Ambiguous => None,
+        }));
+    }
     if has_unowned_copy || owners.is_empty() {
         let mounting = mounting_stacks(state, volume);
         if has_unowned_copy && mounting.is_empty() {
@@ -110,6 +117,7 @@ fn candidates(state: &State, pattern: &str) -> BTreeSet<String> {
         let mounted: Vec<String> = state.services().flat_map(|service| patterns(&service.spec)).collect();
         let mut known: Vec<&str> = mounted.iter().map(String::as_str).collect();
         known.extend(state.volumes().map(|record| record.name.as_str()));
+        known.extend(state.backups().sets.values().map(|set| set.name.as_str()));
         known.extend(names::known_stacks(state));
         all.extend(expand(state, pattern, &known));
     }

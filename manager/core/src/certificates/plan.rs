@@ -3,12 +3,14 @@
 use super::{AcmeSettings, HostCertificate, Issuer, Secrets, Source, source, source::hosts};
 use crate::state::{State, Transaction};
 use proto::model::{HostPattern, Timestamp};
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 /// The maximum number of concurrent jobs. It keeps a large deployment below the CAs' limits on requests per second.
 pub const JOBS_MAX: usize = 4;
 /// The maximum number of steps in one plan, which are committed together.
 const STEPS_MAX: usize = 64;
+/// The end of standby changes no site, so it does not wake the leader's loop.
+const STANDBY_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The leader's work on certificates.
 #[derive(Debug, Default, PartialEq)]
@@ -75,6 +77,11 @@ pub fn plan(state: &State, now: Timestamp, running: &BTreeSet<Job>) -> Plan {
     }
     if uses_acme {
         planner.plan_account();
+    }
+    // A drill shares production's ACME account, orders and rate limits.
+    if state.backups().is_standby && !planner.due.is_empty() {
+        planner.due.clear();
+        planner.wake_at(now + STANDBY_POLL_INTERVAL);
     }
     let Planner { mut plan, mut due, .. } = planner;
     due.sort();

@@ -4,6 +4,7 @@
 //! takes no backup with it that the others do not have.
 
 use crate::{
+    backups::{BackupChange, ClusterCopy, transaction},
     moment::Moment,
     state::{State, Transaction},
 };
@@ -33,12 +34,18 @@ pub fn due_at(cluster: &Cluster, now: Timestamp, leader_since: Timestamp) -> Opt
 /// Has every manager write a backup; `None` if there is no cluster yet. `new_key` is the secret of all backups
 /// if there is none yet.
 pub fn begin(state: &State, now: Timestamp, new_key: impl FnOnce() -> String) -> Option<Transaction> {
-    change(state, now, |cluster| {
+    let mut begun = change(state, now, |cluster| {
         set_due(cluster, now);
         if cluster.backups.key.is_empty() {
             cluster.backups.key = new_key();
         }
-    })
+    })?;
+    // A client that waits for the bucket's copy must not take an earlier error for its own.
+    if let ClusterCopy { at, error: Some(_) } = &state.backups().cluster_copy {
+        let cleared = BackupChange::SetClusterCopy(ClusterCopy { at: *at, error: None });
+        begun.changes.extend(transaction(vec![cleared]).changes);
+    }
+    Some(begun)
 }
 
 /// Notes in the state that a backup is to be written now.

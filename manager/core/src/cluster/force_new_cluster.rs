@@ -64,6 +64,7 @@ pub fn refounded(
     let changes = [Change::PutCluster(Box::new(changed))]
         .into_iter()
         .chain(others.map(|node| Change::PutNode(Box::new(left_over(node, now)))))
+        .chain(crate::backups::abandon_operations(state, now).changes)
         .chain([Change::PutNode(Box::new(founder)), Change::Audit(Box::new(deed))]);
     let mut next = state.clone();
     // Versions grow with each change, of which there are fewer than one a millisecond over a cluster's life.

@@ -53,6 +53,11 @@ pub(crate) fn decide(state: &State, scope: &Scope, now: Timestamp, wall: Timesta
             decision.propose(Some(expect), [Change::SetJobRun { service: service.id, run }]);
             continue;
         }
+        // A drill must not repeat production's jobs.
+        if state.backups().is_standby {
+            decision.wake(now + CLOCK_PERIOD);
+            continue;
+        }
         let before = service.cron.clone().unwrap_or_default();
         let verdict = rule::look(schedule, &before, is_under_way(service), wall);
         if let Some(next) = verdict.next {

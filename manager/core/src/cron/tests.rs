@@ -159,6 +159,17 @@ fn a_job_that_is_resumed_makes_up_for_nothing() {
 }
 
 #[test]
+fn no_run_starts_in_standby() {
+    use crate::backups::{BackupChange, transaction};
+    let (mut harness, id) = hourly(|job| job);
+    for is_standby in [true, false] {
+        harness.apply(&transaction(vec![BackupChange::SetStandby(is_standby)]));
+        harness.run_for(HOUR);
+        assert_eq!(iteration(&harness, id).is_none(), is_standby);
+    }
+}
+
+#[test]
 fn going_back_resumes_no_job() {
     let (mut harness, id) = hourly(|job| job);
     harness.update_image(id, "report:2");

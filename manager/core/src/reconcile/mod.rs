@@ -15,7 +15,7 @@ pub use backlog::Backlog;
 pub(crate) use scope::Scope;
 
 use crate::{
-    Decision, allocator,
+    Decision, allocator, backups,
     cluster::{features, replacement, root_rotation},
     cron,
     liveness::{self, Calm, Liveness},
@@ -134,6 +134,7 @@ impl Reconciler {
         loops.run_on("job", |state, scope| job::decide(state, scope, moment, ids));
         loops.run_on("enforcer", |state, scope| enforcer::decide(state, scope, moment, ids));
         loops.run_on("restart", |state, scope| restart::decide(state, scope, moment, ids));
+        loops.run("backups", |state| backups::decide(state, now, liveness, ids));
         loops.run_on("handover", |state, scope| handover::decide(state, scope, moment));
         loops.run("releases", |state| releases::decide(state, moment, ids));
         loops.run("stacks", stacks::decide);

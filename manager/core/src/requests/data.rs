@@ -2,6 +2,7 @@
 
 use super::service::ServiceError;
 use crate::{
+    backups,
     orchestrator::{budget::as_seen, runs},
     state::{Change, State, Transaction},
     volumes::{self, Sharing},
@@ -33,6 +34,11 @@ pub fn leave(state: &State, service: &Service, slot: Option<Slot>) -> Result<Tra
             true => ServiceError::NoData(what),
             false => ServiceError::AtItsData(what),
         });
+    }
+    for &slot in &away {
+        let mut names = volumes::claims(&service.spec)
+            .filter_map(|claim| volumes::mounted_name(claim.source, name, slot));
+        names.try_for_each(|volume| backups::check_idle(state, &volume))?;
     }
     let left = away.iter().map(|&slot| Change::LeaveData { service: service.id, slot });
     // One may have come to run meanwhile.

@@ -75,6 +75,7 @@ fn field_of(error: &ServiceError) -> Field {
         | UnderWay(_)
         | NoData(_)
         | AtItsData(_)
+        | VolumeBusy(_)
         | DataStillNeeded { .. }
         | Rollback(_)
         | Control(_) => NO_FIELD,

@@ -71,8 +71,8 @@ pub fn login_for<'a>(state: &'a State, task: &Task) -> Option<&'a RegistryLogin>
     login_of(state, state.service(task.service).map(AsRef::as_ref), &task.spec.task.container.image)
 }
 
-/// Who asks for an image of a service.
-pub(crate) fn login_of<'a>(
+/// Returns the credentials for an image: the service's own, or else the cluster's.
+pub fn login_of<'a>(
     state: &'a State,
     service: Option<&'a Service>,
     image: &str,

@@ -240,6 +240,9 @@ pub enum ServiceError {
          drain), then run leave-data again"
     )]
     AtItsData(String),
+    /// An operation is using one of its volumes.
+    #[error(transparent)]
+    VolumeBusy(#[from] crate::backups::Busy),
     /// `leave-data` would not change where a task must run.
     #[error(
         "{task} cannot leave {data}, which is in use or available on its node: stop the other services that use it, exclude that \

@@ -46,7 +46,7 @@ mod trial;
 mod waiting;
 
 use crate::{
-    Decision,
+    Decision, backups,
     liveness::Liveness,
     networks::networks_of,
     state::{Change, State},
@@ -224,7 +224,8 @@ impl<'a> Placing<'a> {
         let has_others = group.len() < self.state.count_tasks_of(service);
         self.company.turn_to(service, &group[0].spec);
         self.rooms.turn_to(self.state, service, has_others);
-        let (preset, free): (Vec<&Task>, Vec<&Task>) = group.iter().partition(|task| task.node.is_some());
+        let unheld = group.iter().copied().filter(|task| !self.report_hold(task, task.node));
+        let (preset, free): (Vec<&Task>, Vec<&Task>) = unheld.partition(|task| task.node.is_some());
         for task in preset {
             self.place_on_own_node(task, &networks);
         }
@@ -326,6 +327,9 @@ impl<'a> Placing<'a> {
     }
 
     fn assign(&mut self, task: &'a Task, place: usize, networks: &[&'a Network], generic: GenericResources) {
+        if self.report_hold(task, Some(self.rooms[place].id)) {
+            return;
+        }
         let room = &self.rooms[place];
         self.company.join(task.service, room);
         if let Some(sharing) = &mut self.sharing {
@@ -338,6 +342,13 @@ impl<'a> Placing<'a> {
         }
         leases.push(assigned);
         self.placed.decision.propose(None, leases);
+    }
+
+    /// Returns whether a volume operation keeps a task pending, and records the reason.
+    fn report_hold(&mut self, task: &Task, node: Option<NodeId>) -> bool {
+        let Some(reason) = backups::pending_reason(self.state, task, node) else { return false };
+        self.say(task, &reason);
+        true
     }
 
     fn say_all(&mut self, tasks: &[&Task], message: &str) {

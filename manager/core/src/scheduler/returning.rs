@@ -6,6 +6,7 @@ use super::{
     node_capacity::NodeCapacity,
 };
 use crate::{
+    backups,
     orchestrator::slots::{holds_node, is_live},
     state::State,
     volumes::{self, Location, Nodes, Sharing},
@@ -66,8 +67,12 @@ impl<'a> Placing<'a> {
             let message = explain::away_from_data(&self.rooms[own], task, name, why);
             return self.say(task, &message);
         }
+        let is_down = self.rooms[own].node.status.state == NodeState::Down;
+        let restore = (is_down && backups::is_restorable(self.state, name, home))
+            .then(|| format!("; to restore its last snapshot: shoal volume restore --node NODE {name}"));
         self.place_on(task, own, networks, |room, need, unfit| {
-            explain::away_from_data(room, task, name, &explain::describe(unfit, &[room], need))
+            let why = explain::describe(unfit, &[room], need) + restore.as_deref().unwrap_or_default();
+            explain::away_from_data(room, task, name, &why)
         });
     }
 }

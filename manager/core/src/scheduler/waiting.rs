@@ -107,10 +107,10 @@ struct News<'a> {
 }
 
 impl<'a> News<'a> {
-    /// Returns `None` if nodes were added or removed, or the stage of encryption changed.
+    /// Returns `None` if nodes were added or removed, or the stage of encryption or the volume backups changed.
     fn since(last: &'a Look, state: &'a State, liveness: &Liveness) -> Option<Self> {
         let stage = |state: &State| Some(state.cluster()?.encryption?.stage);
-        if stage(&last.state) != stage(state) {
+        if stage(&last.state) != stage(state) || last.state.backups() != state.backups() {
             return None;
         }
         let mut nodes: BTreeSet<NodeId> = BTreeSet::new();

@@ -7,7 +7,7 @@ use super::services_of;
 use crate::{
     requests::stack as requests,
     state::{Change, Expect, ObjectId, State, Transaction},
-    volumes::{Owner, VolumeRecord, check_removal, is_defined_by_stack, is_host_path, named_sources},
+    volumes::{Owner, VolumeRecord, check_unneeded, is_defined_by_stack, is_host_path, named_sources},
 };
 use proto::model::{
     Name, Problems, Stack, Timestamp,
@@ -107,7 +107,7 @@ pub fn volumes_to_remove<'a>(state: &'a State, stack: &Stack) -> Vec<&'a VolumeR
         copy.owner == owner
             && copy.imported_at.is_none()
             && is_defined_by_stack(state, copy)
-            && check_removal(state, &copy.name, copy.node, false).is_ok()
+            && check_unneeded(state, &copy.name, copy.node, false).is_ok()
     };
     ttl.volumes.iter().flat_map(|name| state.volumes_named(name)).filter(is_removable).collect()
 }

@@ -2,6 +2,7 @@
 
 use super::{AuditEvent, ServiceUpdate};
 use crate::{
+    backups::BackupChange,
     certificates::{AcmeAccount, CertificateId, HostCertificate, InternalCa},
     images::CatalogChange,
     releases::{Progress, Release},
@@ -398,6 +399,8 @@ pub enum Change {
         /// The progress.
         progress: Box<Progress>,
     },
+    /// Changes the records of volume backups, in order. Needs feature level 13.
+    ChangeBackups(Vec<BackupChange>),
 }
 
 /// A run of a job to begin.

@@ -61,7 +61,9 @@ impl Change {
             // Managers create these when they need them. No request supplies their content.
             Change::PutAcmeAccount(_) | Change::CreateInternalCa(_) => return [None, None],
             // Access to a volume is by its owner, which the RPC checks.
-            Change::ChangeVolumes(_) | Change::SetProjectPaths { .. } => return [None, None],
+            Change::ChangeVolumes(_) | Change::ChangeBackups(_) | Change::SetProjectPaths { .. } => {
+                return [None, None];
+            }
             // Access to the catalog is by repository: see `images::access`.
             Change::Audit(_) | Change::ChangeCatalog { .. } => return [None, None],
         };

@@ -1,6 +1,10 @@
 //! Sample data for the status reasons that feature level 13 added, shared by the golden state and the golden journal.
 
 use crate::{
+    backups::{
+        self, BackupChange, BackupSet, ClusterCopy, Location, Operation, OperationKind, OperationVolume,
+        Retirement, Snapshot, StoredPolicy,
+    },
     releases::{Failure, Options, Origin, Outcome, Phase, Progress, Release},
     state::{Change, NewTask, State},
     testing::{TestHarness, service},
@@ -8,8 +12,9 @@ use crate::{
     volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord, project_paths::ProjectPath},
 };
 use proto::model::{
-    BindOptions, DesiredState, Id, MountKind, Name, RolloutReason, RolloutState, ServiceSpec, SlotKey,
-    TaskId, TaskReason, TaskState, TaskStatus, stack::StackTtl, standalone::DeviceWeight, user::TokenExpiry,
+    BackupMode, BackupTarget, BindOptions, DesiredState, Id, MountKind, Name, RolloutReason, RolloutState,
+    ServiceSpec, SlotKey, TaskId, TaskReason, TaskState, TaskStatus, stack::StackTtl,
+    standalone::DeviceWeight, user::TokenExpiry,
 };
 
 const NAME: &str = "delayed";
@@ -42,6 +47,7 @@ pub(super) fn add(harness: &mut TestHarness) {
     harness.change(Change::PutService(Box::new(updated)));
     let node = harness.state.nodes().next().unwrap().id;
     add_volumes(harness);
+    add_backups(harness);
     add_releases(harness);
     let paths = [("./db".to_owned(), ProjectPath { source: "imported".into(), is_file: true })].into();
     harness.change(Change::SetProjectPaths { stack: "shop".parse().unwrap(), paths });
@@ -97,6 +103,8 @@ pub(super) fn assert_present(state: &State) {
     assert!(service.rollout.as_ref().unwrap().awaits_responses && service.spec.update.order_is_default);
     assert!(state.project_paths(&"shop".parse().unwrap()).unwrap()["./db"].is_file);
     assert!(state.volumes_named("imported").any(|copy| copy.owner == Owner::Stack("shop".into())));
+    assert_eq!(state.backups().sets_named("imported").next().unwrap().snapshots.len(), 4);
+    assert_eq!((state.backups().operations.len(), state.backups().retirements.len()), (6, 1));
     assert!(state.task(task_id(99)).unwrap().preflight);
     for (slot, _, reason) in TASKS {
         assert_eq!(state.task(task_id(slot)).unwrap().status.reason, Some(reason));
@@ -160,6 +168,79 @@ fn add_volumes(harness: &mut TestHarness) {
         VolumeChange::Replace { name: "replaced".into(), from: node.id, to: Id::from_bits(13) },
         VolumeChange::Remove { name: "removed".into(), node: node.id, as_of: u64::MAX },
     ]));
+}
+
+/// Adds backup records with every variant of their fields, by every kind of change.
+fn add_backups(harness: &mut TestHarness) {
+    let (copy, at) = (harness.state.volumes_named("imported").next().unwrap().clone(), harness.now);
+    let mut set = BackupSet::new(Id::from_bits(13), &copy, at);
+    let VolumeRecord { name, node, owner, .. } = copy;
+    for mode in [BackupMode::Freeze, BackupMode::Live, BackupMode::Stop, BackupMode::Dump] {
+        for location in [Location::Node(node), Location::Bucket] {
+            set.add_snapshot(
+                Snapshot { id: mode.to_string(), created_at: at, mode, ..Snapshot::default() },
+                location,
+            );
+        }
+    }
+    set.record_check(Location::Bucket, Some("bad pack".into()));
+    let volume = OperationVolume {
+        name: name.clone(),
+        owner: owner.clone(),
+        set: Some(set.id),
+        snapshot: "live".into(),
+    };
+    let policy =
+        StoredPolicy { policy: "@hourly,copies=1".parse().unwrap(), stack: Some("shop".into()), since: at };
+    let target = BackupTarget { url: "s3:https://s3.example/b".into(), ..BackupTarget::default() };
+    harness.change(Change::ChangeBackups(vec![
+        BackupChange::SetPolicy { volume: None, policy: Some(Box::new(policy.clone())) },
+        BackupChange::SetPolicy { volume: Some(name.clone()), policy: Some(Box::new(policy)) },
+        BackupChange::SetTarget { target: Some(target), at },
+        BackupChange::SetStandby(true),
+        BackupChange::HoldServices(false),
+        BackupChange::AwaitRestore { set: set.id, is_awaited: true },
+        BackupChange::SetClusterCopy(ClusterCopy { at: Some(at), error: Some("access denied".into()) }),
+        BackupChange::PutSet(Box::new(set)),
+        BackupChange::RemoveSet(Id::from_bits(14)),
+        BackupChange::PutRetirement(Retirement {
+            name,
+            node,
+            owner,
+            keep_as: "old".into(),
+            expires: true,
+            renamed_at: Some(at),
+        }),
+        BackupChange::RemoveRetirement { node, keep_as: "older".into() },
+    ]));
+    let operations = [
+        (OperationKind::Verify, backups::Phase::Queued),
+        (OperationKind::Maintenance, backups::Phase::Running),
+        (OperationKind::Move, backups::Phase::Stopping),
+        (OperationKind::Restore { new_name: Some("copy".into()) }, backups::Phase::Switching),
+        (OperationKind::Snapshot { mode: BackupMode::Stop }, backups::Phase::Storing),
+        (OperationKind::Remove { snapshots: vec!["live".into()], all: true }, backups::Phase::Finished),
+    ];
+    for (bits, (kind, phase)) in (13..).zip(operations) {
+        let operation = Operation {
+            id: Id::from_bits(bits),
+            version: 0,
+            sequence: harness.state.version(),
+            kind,
+            volumes: vec![volume.clone()],
+            source: node,
+            target: node,
+            services: vec![NAME.into()],
+            is_scheduled: false,
+            started_at: at,
+            phase,
+            phase_since: at,
+            error: None,
+            notes: vec!["note".into()],
+            has_leftovers: true,
+        };
+        harness.change(Change::ChangeBackups(vec![BackupChange::PutOperation(Box::new(operation))]));
+    }
 }
 
 /// Adds a stack with a pruned secret, and releases with every phase and outcome.

@@ -7,6 +7,7 @@
 mod affinity_index;
 mod apply;
 mod audit;
+mod backups;
 mod btree;
 mod certificates;
 mod change;
@@ -61,6 +62,7 @@ pub use spec_diff::changed_fields;
 pub(crate) use task_key::new_task_id;
 
 use crate::{
+    backups::VolumeBackups,
     images::Catalog,
     releases::History,
     volumes::{VolumeRecord, project_paths::ProjectPaths},
@@ -147,6 +149,7 @@ pub struct State {
     homes: Map<VolumeBindingKey, VolumeBinding>,
     /// The copies of volumes and host paths.
     volumes: Map<(String, NodeId), Arc<VolumeRecord>>,
+    backups: Arc<VolumeBackups>,
     /// By stack name.
     project_paths: Map<Name, Arc<ProjectPaths>>,
     releases: Map<StackId, Arc<History>>,

@@ -4,6 +4,7 @@ use super::{
     AuditRecord, State, TaskKey, VolumeBinding, VolumeBindingKey, audit::Audit, certificates::Certificates,
 };
 use crate::{
+    backups::VolumeBackups,
     certificates::{AcmeAccount, HostCertificate, InternalCa},
     images::Catalog,
     releases::History,
@@ -59,6 +60,8 @@ struct Flat<T> {
     project_paths: Vec<(Name, Arc<ProjectPaths>)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     releases: Vec<(StackId, Arc<History>)>,
+    #[serde(default, skip_serializing_if = "VolumeBackups::is_unused")]
+    backups: Arc<VolumeBackups>,
 }
 
 /// A task whose spec is named by its place in [`Flat::specs`].
@@ -159,6 +162,7 @@ impl State {
                 .map(|(stack, paths)| (stack.clone(), paths.clone()))
                 .collect(),
             releases: self.releases.iter().map(|(stack, history)| (*stack, history.clone())).collect(),
+            backups: self.backups.clone(),
             catalog: self.catalog.clone(),
             certificates: self.certificates().cloned().collect(),
             acme_account: self.acme_account().cloned(),
@@ -209,6 +213,7 @@ impl State {
         state.volumes = image.volumes.into_iter().map(|it| ((it.name.clone(), it.node), it)).collect();
         state.releases = image.releases.into_iter().collect();
         state.project_paths = image.project_paths.into_iter().collect();
+        state.backups = image.backups;
         state.catalog = image.catalog;
         state.certificates = Certificates::of(image.certificates, image.acme_account, image.internal_ca);
         state.touch_all();

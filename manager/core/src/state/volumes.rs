@@ -73,6 +73,7 @@ impl State {
     }
 
     pub(super) fn put_volume(&mut self, record: VolumeRecord) {
+        self.update_backups_of(&record);
         let key = (record.name.clone(), record.node);
         self.volumes.insert_mut(key, Arc::new(VolumeRecord { version: self.version, ..record }));
     }
@@ -80,6 +81,7 @@ impl State {
     fn remove_volume(&mut self, name: &str, node: NodeId) {
         self.volumes.remove_mut(&(name.to_owned(), node));
         self.rebind(name, node, None);
+        self.detach_backups_of(name, node);
     }
 
     pub(super) fn replace_volume(&mut self, name: &str, from: NodeId, to: NodeId) {

@@ -92,7 +92,8 @@ pub(super) fn check(
 }
 
 /// IDs for tasks that exist only in a trial.
-struct TrialIds(u128);
+#[derive(Default)]
+pub(crate) struct TrialIds(u128);
 
 impl IdSource for TrialIds {
     fn next_bits(&mut self) -> u128 {

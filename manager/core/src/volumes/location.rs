@@ -11,6 +11,7 @@ use super::{
     sharing::must_spread,
 };
 use crate::{
+    backups::is_restorable,
     orchestrator::{
         placement,
         volume_binding::{is_of_one_slot, shown},
@@ -36,8 +37,8 @@ pub(crate) struct Location<'a> {
 /// Why no node has a task's data.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Missing {
-    #[error("cannot return to its data ({} on node {node}): the node was removed; {}", describe(.name), recovery(.name))]
-    Lost { name: String, node: String },
+    #[error("cannot return to its data ({} on node {node}): the node was removed; {}", describe(.name), recovery(.name, .has_snapshot))]
+    Lost { name: String, node: String, has_snapshot: bool },
     #[error(
         "cannot choose its data: {} has copies on nodes {nodes}; to pick one: shoal volume adopt --node NODE {name}",
         describe(.name)
@@ -47,10 +48,12 @@ pub(crate) enum Missing {
     Apart { name: String, nodes: String, other: String },
 }
 
-fn recovery(name: &str) -> String {
+fn recovery(name: &str, has_snapshot: &bool) -> String {
     let adopt = format!("to use a copy on another node: shoal volume adopt --node NODE {name}");
     if is_host_path(name) {
         adopt
+    } else if *has_snapshot {
+        format!("to restore its last snapshot: shoal volume restore {name}; {adopt}")
     } else {
         format!("to restore it: shoal volume import --node NODE {name}; {adopt}")
     }
@@ -237,7 +240,11 @@ impl Search<'_, '_> {
         let is_per_node = replicas(spec) > Some(1) && self.sharing.partners(spec, name).is_empty();
         imported.retain(|node| !is_per_node || !taken.contains(node));
         match imported.len() {
-            0 => Err(Missing::Lost { name: name.to_owned(), node: hostnames(state, name, nodes) }),
+            0 => Err(Missing::Lost {
+                name: name.to_owned(),
+                node: hostnames(state, name, nodes),
+                has_snapshot: is_restorable(state, name, first),
+            }),
             count if count == 1 || is_per_node => Ok(imported),
             _ => Err(self.ambiguous(&imported)),
         }

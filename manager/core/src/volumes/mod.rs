@@ -31,6 +31,7 @@ pub use claim::{has_data, host_paths, is_awaited, is_host_path};
 pub(crate) use location::{Location, Nodes, is_available, is_settled, locate, stand_ins};
 pub use observation::{Observation, observe};
 pub use record::{Contents, Owner, Status, VolumeChange, VolumeRecord};
+pub(crate) use removal::check_unneeded;
 pub use removal::{RemovalError, check_removal, declare_external, is_defined_by_stack};
 pub(crate) use sharing::Sharing;
 pub use usage::{VolumeError, adopt, forget, users, waiting_without};

@@ -4,7 +4,10 @@ use super::{
     Contents, Owner, Status, VolumeChange, VolumeRecord, is_host_path, named_sources, usage::transaction,
     users,
 };
-use crate::state::{State, Transaction};
+use crate::{
+    backups::{Busy, check_idle},
+    state::{State, Transaction},
+};
 use proto::model::{Name, NodeId, ServiceSpec, StackSpec, stack::stack_of};
 use std::collections::BTreeSet;
 
@@ -24,10 +27,24 @@ pub enum RemovalError {
     /// A service names it, and it is not known to be a leftover.
     #[error("service {0} may still need it: remove the service, or use --force")]
     Named(Name),
+    /// An operation is using it.
+    #[error(transparent)]
+    Busy(#[from] Busy),
 }
 
-/// Checks that no service needs a node's copy, which may have no record.
+/// Checks that no service or operation needs a node's copy, which may have no record.
 pub fn check_removal(state: &State, name: &str, node: NodeId, force: bool) -> Result<(), RemovalError> {
+    check_unneeded(state, name, node, force)?;
+    Ok(check_idle(state, name)?)
+}
+
+/// Checks that no service needs a node's copy.
+pub(crate) fn check_unneeded(
+    state: &State,
+    name: &str,
+    node: NodeId,
+    force: bool,
+) -> Result<(), RemovalError> {
     if let Some(copy) = state.volume(name, node) {
         match (users(state, copy).pop_first(), copy.is_lost(state)) {
             (Some(service), false) => return Err(RemovalError::InUse(service)),

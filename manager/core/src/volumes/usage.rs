@@ -5,6 +5,7 @@ use super::{
     mounted_name, named_sources, record::hostname, stand_ins,
 };
 use crate::{
+    backups::{Busy, check_idle},
     orchestrator::{runs, slots::holds_node},
     state::{Change, State, Transaction},
 };
@@ -17,6 +18,12 @@ pub enum VolumeError {
     /// The cluster's feature level is too low.
     #[error("the cluster does not record volumes yet: upgrade all managers")]
     Unsupported,
+    /// An operation is using the volume.
+    #[error(transparent)]
+    Busy(#[from] Busy),
+    /// The copy was replaced by a move or a restore.
+    #[error("this copy of volume {0} was replaced, and is about to be renamed: export it under its new name")]
+    Retiring(String),
     /// The node has no such copy.
     #[error("{} not found on node {node}: list the copies with `shoal volume ls --cluster`", describe(.name))]
     NotFound {
@@ -128,6 +135,10 @@ pub fn adopt(
 ) -> Result<Transaction, VolumeError> {
     if !state.records_volumes() {
         return Err(VolumeError::Unsupported);
+    }
+    check_idle(state, name)?;
+    if state.backups().is_retiring(name, node) {
+        return Err(VolumeError::Retiring(name.to_owned()));
     }
     let chosen = state.volume(name, node).filter(|copy| !copy.is_lost(state)).ok_or_else(|| {
         let node = state.node(node).map_or_else(|| node.to_string(), |node| hostname(node));

@@ -9,6 +9,7 @@ use crate::{
     images::Images,
     leader::image_watch::LookUp,
     rpc::status::{author_of, of_propose},
+    volume_backups::VolumeBackups,
 };
 use futures::{Stream, StreamExt};
 use manager_core::state::State;
@@ -39,6 +40,8 @@ pub struct ControlDeps {
     pub images: Images,
     /// Updates the volume records.
     pub volumes: VolumeRefresh,
+    /// Snapshots, restores and moves of volumes.
+    pub volume_backups: VolumeBackups,
     /// Queries external registries.
     pub registries: Arc<dyn LookUp>,
     /// The log streams.

@@ -4,12 +4,14 @@ use super::{
     ControlService, addresses, image_access::requested_image, releases, services, stack_payloads, validation,
 };
 use crate::{
-    clock::RandomIds,
+    clock::{Clock, RandomIds},
     consensus::store::ProposeError,
     rpc::status::{of_find, of_problems, of_propose},
+    volume_backups::of_backup,
 };
 use manager_core::{
     authz::{check_implicit_volumes, note_volumes},
+    backups::declare_policies,
     liveness::Liveness,
     releases::{Deployment, Options, Started, deploy},
     requests::{
@@ -27,8 +29,8 @@ use proto::{
     convert::stack_contents,
     error_detail,
     model::{
-        Id, IdSource, Name, NetworkId, PayloadKind, PayloadName, Problems, RegistryLogin, Stack,
-        StackService, StackSpec,
+        BackupPolicy, Id, IdSource, Name, NetworkId, PayloadKind, PayloadName, Problems, RegistryLogin,
+        Stack, StackService, StackSpec,
     },
     wire::{
         self, ApplyStackRequest, ApplyStackResponse, GetStackRequest, ListStacksRequest, ListStacksResponse,
@@ -53,6 +55,7 @@ impl ControlService {
             contents,
             implicit_volumes,
             external_volumes,
+            volume_backups,
             registry_logins,
             project_paths,
             release,
@@ -67,7 +70,13 @@ impl ControlService {
         let logins: BTreeMap<Name, RegistryLogin> = logins.collect();
         let wanted = spec.ok_or_else(|| Status::invalid_argument("the request has no stack"))?;
         let (networks, payloads) = (new_networks(&wanted), stack_payloads::new_ids(&wanted));
-        let mut unprobed = None;
+        let mut policies = BTreeMap::new();
+        for (volume, policy) in volume_backups {
+            let policy = BackupPolicy::try_from(policy)
+                .map_err(|error| Status::invalid_argument(format!("x-backup of volume {volume}: {error}")))?;
+            policies.insert(volume, policy);
+        }
+        let (mut unprobed, mut admission) = (None, None);
         loop {
             let state = self.state().await?;
             let mut spec = checked(&state, wanted.clone(), &networks, &payloads)?;
@@ -89,6 +98,10 @@ impl ControlService {
             let declared = declare_external(&state, &spec, &external_volumes, &implicit_volumes);
             check_implicit_volumes(&state, &spec, &implicit_volumes)
                 .map_err(|collision| Status::failed_precondition(collision.to_string()))?;
+            let (backups, mut warnings) =
+                declare_policies(&state, self.person(), &spec, &policies, Clock::wall())
+                    .map_err(of_backup)?;
+            warnings.extend(unprobed.clone().unwrap_or_default());
             let contents = stack_contents(&spec, contents.clone()).map_err(of_problems)?;
             let (networks, payloads) = (networks.clone(), payloads.clone());
             let ids = NewIds { networks, payloads, ..NewIds::draw(&spec, &mut RandomIds) };
@@ -102,6 +115,11 @@ impl ControlService {
                 Deployment { spec, contents, logins: logins.clone(), origin: origin.clone(), options };
             let started = deploy(&state, deployment, &ids, self.clock.now()).map_err(of_refusals)?;
             let Started { whole: applied, mut transaction, release } = started;
+            if admission.is_none() && !backups.changes.is_empty() {
+                admission = Some(self.volume_backups.admit_policies(&applied.state, &backups).await?);
+                continue;
+            }
+            warnings.extend(admission.clone().flatten());
             if let Some(stack) = applied.state.stack(applied.stack) {
                 let (deployment, now) = (&mut transaction, self.clock.now());
                 stacks::ttl::renew(&state, stack, deployment, ttl_ms, &external_volumes, now)
@@ -115,6 +133,7 @@ impl ControlService {
                 .changes
                 .extend(recorded.map_err(|error| Status::invalid_argument(error.to_string()))?);
             transaction.changes.extend(declared.changes);
+            transaction.changes.extend(backups.changes);
             self.check_route_secrets(&state, &applied.transaction)?;
             let changes = applied.changes.iter().map(wire_change).collect();
             // Proposing authorizes only the first batch, and a step must not run for a release that is denied later.
@@ -123,7 +142,7 @@ impl ControlService {
             }
             if dry_run {
                 let changes = self.foreseen(&applied.state, changes).await?;
-                return answer(&applied.state, &applied, None, &names, changes, unprobed.unwrap_or_default());
+                return answer(&applied.state, &applied, None, &names, changes, warnings);
             }
             self.admit_images(images).await?;
             if !transaction.changes.is_empty() {
@@ -134,14 +153,7 @@ impl ControlService {
                     Err(error) => return Err(of_propose(error)),
                 }
             }
-            return answer(
-                &self.store.snapshot(),
-                &applied,
-                release,
-                &names,
-                changes,
-                unprobed.unwrap_or_default(),
-            );
+            return answer(&self.store.snapshot(), &applied, release, &names, changes, warnings);
         }
     }
 

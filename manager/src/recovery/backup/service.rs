@@ -12,6 +12,7 @@ use crate::{
 };
 use futures::stream;
 use manager_core::{
+    backups::recovery,
     cluster::backups,
     state::{Refusal, State, Transaction},
 };
@@ -19,7 +20,8 @@ use proto::{
     model::Cluster,
     wire::{
         BackupKeyResponse, BackupPiece, ExportBackupRequest, GenerationResponse, GetBackupKeyRequest,
-        GetGenerationRequest, StartBackupRequest, StartBackupResponse, backups_server,
+        GetGenerationRequest, GetRecoveryRequest, GetRecoveryResponse, StartBackupRequest,
+        StartBackupResponse, backups_server,
     },
 };
 use std::{pin::Pin, sync::Arc};
@@ -142,6 +144,14 @@ impl backups_server::Backups for BackupsService {
     ) -> Result<Response<BackupKeyResponse>, Status> {
         let key = BackupKey::of_secret(&self.by(&request)?.with_key().await?.backups.key).to_string();
         Ok(Response::new(BackupKeyResponse { key }))
+    }
+
+    async fn get_recovery(
+        &self,
+        _: Request<GetRecoveryRequest>,
+    ) -> Result<Response<GetRecoveryResponse>, Status> {
+        let state = self.store.current().await.map_err(of_propose)?;
+        Ok(Response::new(recovery::report(&state, self.clock.now())))
     }
 
     async fn get_generation(

@@ -8,5 +8,6 @@ pub(super) const RULES: &[Rule] = &[
         .handing_out("a backup with images"),
     rule("/shoal.v1.Backups/StartBackup", Who::Admin, ServedBy::Leader),
     read("/shoal.v1.Backups/GetBackupKey", Who::Admin, ServedBy::Leader).handing_out("the key of backups"),
+    read("/shoal.v1.Backups/GetRecovery", Who::Admin, ServedBy::Leader),
     read("/shoal.v1.Backups/GetGeneration", Who::Manager, ServedBy::Here),
 ];

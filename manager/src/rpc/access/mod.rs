@@ -17,6 +17,7 @@ mod people;
 mod raft;
 mod rule;
 mod trust;
+mod volume_backups;
 
 pub use rule::{Body, Rule, ServedBy, Who};
 
@@ -40,6 +41,7 @@ const RULES: &[&[Rule]] = &[
     ingress::RULES,
     dashboard::RULES,
     inventory::RULES,
+    volume_backups::RULES,
 ];
 
 /// All rules.

@@ -70,7 +70,7 @@ fn the_table_says_who_may_call_what() {
 }
 
 fn aligned(lines: &[String]) -> String {
-    let widths = [34, 10, 8, 9, 8, 10, 7, 0];
+    let widths = [37, 10, 8, 9, 8, 10, 7, 0];
     let line = |line: &String| {
         let cells = line.split(' ').zip(widths).map(|(cell, width)| format!("{cell:width$}"));
         cells.collect::<String>().trim_end().to_owned() + "\n"

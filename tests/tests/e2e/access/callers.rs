@@ -92,8 +92,14 @@ impl Caller {
     /// Calls an RPC with an empty message, and returns the status before any streamed response. Handlers that deny an empty
     /// request themselves get an undecodable one, so that a denial always comes from the access table.
     pub async fn call(&self, path: &str) -> Result<Code> {
-        let denies_empty =
-            ["/shoal.v1.Distribution/FindImage", "/shoal.v1.Blobs/RetainBlobs"].contains(&path);
+        let denies_empty = [
+            "/shoal.v1.Distribution/FindImage",
+            "/shoal.v1.Blobs/RetainBlobs",
+            "/shoal.v1.VolumeBackups/SetBackupPolicy",
+            "/shoal.v1.VolumeAgent/RunVolumeStep",
+            "/shoal.v1.VolumeAgent/ReceiveVolume",
+        ]
+        .contains(&path);
         let frame: &'static [u8] = if denies_empty { &[0, 0, 0, 0, 1, 0xff] } else { &[0; 5] };
         self.send(path, Body::new(Full::new(Bytes::from_static(frame)))).await
     }

@@ -9,8 +9,10 @@ use pki::{
 use proto::{
     model::{ClusterId, NodeId, Role, RootCa},
     wire::{
-        BlobDescriptor, ExportImageRequest, ReadBlobRequest, RemoveUserRequest, ReplicateBlobRequest,
-        RetainBlobsRequest, access_client::AccessClient, blobs_client::BlobsClient,
+        BlobDescriptor, ExportImageRequest, ReadBlobRequest, ReceiveVolumeRequest, RemoveUserRequest,
+        ReplicateBlobRequest, RepositoryFrame, RetainBlobsRequest, VolumeStep, access_client::AccessClient,
+        blobs_client::BlobsClient, volume_agent_client::VolumeAgentClient,
+        volume_repositories_client::VolumeRepositoriesClient,
     },
 };
 use std::time::{Duration, SystemTime};
@@ -50,7 +52,7 @@ fn each_caller_may_make_exactly_the_calls_that_the_table_says() -> Result<()> {
         let worker = callers::node(&addr, &worker, "worker").await?.0;
         let mut all = vec![callers::stranger(&addr).await?, worker, manager];
         for node in &all[1..] {
-            check_blobs_are_denied(node).await?;
+            check_data_is_denied(node).await?;
         }
         let mut certificates = Vec::new();
         for token in &users {
@@ -79,10 +81,12 @@ fn each_caller_may_make_exactly_the_calls_that_the_table_says() -> Result<()> {
         // Both have left with their last call. Managers of an earlier group may learn that there is a later one.
         let open = [GET_ROOT, "/shoal.v1.Backups/GetGeneration"];
         for (former, open) in all[1..3].iter().zip([&open[..1], &open]) {
-            check_blobs_are_denied(former).await?;
+            check_data_is_denied(former).await?;
             // Membership is checked by the leader, which these handlers ask after they have parsed the request.
-            let asks_leader =
-                |path: &str| path.starts_with("/shoal.v1.Blobs/") && !path.ends_with("/ExportImage");
+            let services = ["/shoal.v1.Blobs/", "/shoal.v1.VolumeAgent/", "/shoal.v1.VolumeRepositories/"];
+            let asks_leader = |path: &str| {
+                services.iter().any(|service| path.starts_with(service)) && !path.ends_with("/ExportImage")
+            };
             for path in paths().filter(|path| !asks_leader(path)) {
                 ensure!(
                     former.may(&path).await? == open.contains(&path.as_str()),
@@ -148,12 +152,20 @@ async fn table_of(callers: &[callers::Caller]) -> Result<Vec<String>> {
     Ok(lines)
 }
 
-/// Checks that valid requests to `Blobs` are denied to a node that is not the leader and was assigned no download.
-async fn check_blobs_are_denied(node: &callers::Caller) -> Result<()> {
+/// Checks that valid requests for blobs and volumes are denied to a node that is not the leader and has no grant.
+async fn check_data_is_denied(node: &callers::Caller) -> Result<()> {
     let mut client = BlobsClient::new(node.channel.clone());
     let blob = Some(BlobDescriptor { digest: format!("sha256:{}", "0".repeat(64)), size_bytes: 1 });
     let export = ExportImageRequest { reference: "test:1".to_owned(), ..Default::default() };
+    let mut agent = VolumeAgentClient::new(node.channel.clone());
+    let mut repositories = VolumeRepositoriesClient::new(node.channel.clone());
+    let receive =
+        ReceiveVolumeRequest { operation: "1".to_owned(), volume: "db".to_owned(), ..Default::default() };
+    let open = RepositoryFrame { repository: "volumes/db-1".to_owned(), ..Default::default() };
     let errors = [
+        agent.run_volume_step(VolumeStep::default()).await.err(),
+        agent.receive_volume(futures::stream::iter([receive])).await.err(),
+        repositories.open_repository(futures::stream::iter([open])).await.err(),
         client.read_blob(ReadBlobRequest { blob: blob.clone(), offset: 0 }).await.err(),
         client.replicate_blob(ReplicateBlobRequest { blob }).await.err(),
         client.retain_blobs(RetainBlobsRequest::default()).await.err(),

@@ -40,25 +40,25 @@ fn diagnose(cluster: &TestCluster, body: impl FnOnce() -> Result<()>) -> Result<
 }
 
 /// Runs a command line, split at whitespace, and returns its trimmed standard output.
-fn shoal(cluster: &TestCluster, line: &str) -> Result<String> {
+pub(crate) fn shoal(cluster: &TestCluster, line: &str) -> Result<String> {
     Ok(cluster.shoal(&Vec::from_iter(line.split_whitespace()))?.trim().to_owned())
 }
 
 /// Runs a command line, and returns its standard output and error, whatever its exit status is.
-fn printed(cluster: &TestCluster, line: &str) -> Result<String> {
+pub(crate) fn printed(cluster: &TestCluster, line: &str) -> Result<String> {
     let output = cluster.run("m1", &Vec::from_iter(line.split_whitespace()))?;
     Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
 }
 
 /// Checks that a command line fails with an error that contains `expected`.
-fn rejected(cluster: &TestCluster, line: &str, expected: &str) -> Result<()> {
+pub(crate) fn rejected(cluster: &TestCluster, line: &str, expected: &str) -> Result<()> {
     let error = cluster.refused(&Vec::from_iter(line.split_whitespace()))?;
     ensure!(error.contains(expected), "shoal {line}: `{expected}` is not in: {error}");
     Ok(())
 }
 
 /// Waits until a command line prints all the fragments, and returns its output.
-fn await_output(cluster: &TestCluster, line: &str, fragments: &[&str]) -> Result<String> {
+pub(crate) fn await_output(cluster: &TestCluster, line: &str, fragments: &[&str]) -> Result<String> {
     let mut output = String::new();
     cluster.wait_until(&format!("`shoal {line}` prints {fragments:?}"), SOON, || {
         output = printed(cluster, line)?;
@@ -69,7 +69,7 @@ fn await_output(cluster: &TestCluster, line: &str, fragments: &[&str]) -> Result
 }
 
 /// Writes a file in the test's directory, and returns its path.
-fn write(cluster: &TestCluster, name: &str, content: &str) -> Result<String> {
+pub(crate) fn write(cluster: &TestCluster, name: &str, content: &str) -> Result<String> {
     let path = cluster.dir().join(name);
     fs::write(&path, content)?;
     Ok(path.display().to_string())
@@ -125,7 +125,7 @@ fn await_exit(cluster: &TestCluster, pids: &BTreeSet<i32>) -> Result<()> {
 }
 
 /// Waits until every node is ready and every manager is reachable.
-fn await_nodes(cluster: &TestCluster) -> Result<()> {
+pub(crate) fn await_nodes(cluster: &TestCluster) -> Result<()> {
     cluster.wait_until("all nodes are ready", SOON, || {
         let nodes = shoal(cluster, "node ls --format {{.Status}}/{{.ManagerStatus}}")?;
         ensure!(

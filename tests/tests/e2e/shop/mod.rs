@@ -1,6 +1,6 @@
 //! The life of the Compose application in `deploy/shop`. To extend it, add a stage.
 
-mod fixture;
+pub(crate) mod fixture;
 mod releases;
 
 use anyhow::{Context, Result, ensure};
@@ -47,7 +47,7 @@ fn a_compose_application_keeps_its_rows_and_files() -> Result<()> {
     cluster.finish()
 }
 
-fn join(cluster: &TestCluster, node: &str) -> Result<()> {
+pub(crate) fn join(cluster: &TestCluster, node: &str) -> Result<()> {
     cluster.join(node, "m1", "worker")?;
     cluster.wait_until(&format!("{node} is ready"), SOON, || {
         let nodes = cluster.shoal(&["node", "ls", "--format", "{{.Hostname}} {{.Status}}"])?;
@@ -104,11 +104,15 @@ fn restart_every_node(shop: &Shop<'_>) -> Result<()> {
     replacing_every_task(shop, || {
         nodes.iter().try_for_each(|name| cluster.on(cluster.node(name).power_off()))?;
         nodes.iter().try_for_each(|name| cluster.on(cluster.node(name).start()))?;
-        // The nodes return with new MAC addresses.
-        let flush = || Command::new("ip").args(["neigh", "flush", "all"]).status();
-        ensure!(inside(&cluster.outside(), flush)??.success());
-        Ok(())
+        forget_neighbors(cluster)
     })
+}
+
+/// Flushes the ARP cache of the host outside the cluster, because nodes return from a power cut with new MAC addresses.
+pub(crate) fn forget_neighbors(cluster: &TestCluster) -> Result<()> {
+    let flush = || Command::new("ip").args(["neigh", "flush", "all"]).status();
+    ensure!(inside(&cluster.outside(), flush)??.success());
+    Ok(())
 }
 
 /// Runs `action`, and waits until each service runs a new task.

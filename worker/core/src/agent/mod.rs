@@ -6,6 +6,7 @@
 //! * A container is started at most once for a task. That it is about to be started is durable before
 //!   it is; a restarted agent finds the container, finds how it ended, or reports the task failed.
 //! * It is not started while another task here holds a port of its, or ends and still writes to a volume of its.
+//! * A task with data on this node is only started during a session, because its volumes may have been restored elsewhere.
 //! * It counts as running once it listens on the ports that its service publishes, and is stopped only
 //!   when the connections it has are answered; for neither it is waited for ever.
 //! * Observed states only move forward, over restarts too.
@@ -276,8 +277,11 @@ impl Agent {
         let mut released = ports::released(&self.tasks, changes.0.keys());
         released.extend(writers::released(&self.tasks, changes.0.keys()));
         released.into_iter().for_each(|held| changes.before(held));
+        let is_synced = self.session.is_some_and(Sequence::is_synced);
         for (id, before) in changes.0 {
-            let awaited = writers::awaited(&self.tasks, id).or_else(|| ports::awaited(&self.tasks, id));
+            let awaited = writers::awaited(&self.tasks, id)
+                .or_else(|| ports::awaited(&self.tasks, id))
+                .or_else(|| writers::unconfirmed(self.tasks.get(&id)?, is_synced));
             let Some(held) = self.tasks.get_mut(&id) else { continue };
             if held.is_removed() {
                 self.tasks.remove(&id);

@@ -25,6 +25,14 @@ pub(super) fn awaited(tasks: &BTreeMap<TaskId, TaskMachine>, id: TaskId) -> Opti
     })
 }
 
+/// Returns the status message of a task that must not start until a manager confirms its assignment: while the node was out of
+/// contact, its volumes may have been restored elsewhere. The first assignments of a session release it.
+pub(super) fn unconfirmed(held: &TaskMachine, is_synced: bool) -> Option<String> {
+    let has_data = || writes(held.task()) || !held.task().required_volumes.is_empty();
+    (!is_synced && !held.is_own() && held.is_about_to_start() && has_data())
+        .then(|| "waiting for a manager to confirm that its volumes have not moved".to_owned())
+}
+
 /// The tasks that can perhaps be started now, as one of those touched has ended.
 pub(super) fn released<'a, 'b>(
     tasks: &'a BTreeMap<TaskId, TaskMachine>,

@@ -30,7 +30,7 @@ pub use image_config::ImageConfig;
 pub use mounts::task_mounts;
 pub use of_node::{DiskRate, DiskWeight, HostDevice, OfNode};
 pub use process::DEFAULT_PATH;
-pub use seccomp::Architecture;
+pub use seccomp::{Architecture, jail_seccomp};
 pub use users::{Identity, UserError};
 
 use oci_spec::OciSpecError;

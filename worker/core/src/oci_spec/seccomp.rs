@@ -73,6 +73,19 @@ pub(super) fn choose(input: &SpecInput, holds: impl Fn(Capability) -> bool) -> O
     }
 }
 
+/// Returns the filter of a process that has `SYS_ADMIN` only for xattrs: that of a container without capabilities, and
+/// without `ioctl`, through which the capability controls whole file systems.
+pub fn jail_seccomp() -> LinuxSeccomp {
+    let mut filter = profile(Architecture::NATIVE, |_| false);
+    let mut rules = filter.syscalls().clone().unwrap_or_default();
+    for rule in &mut rules {
+        let names = rule.names().iter().filter(|name| *name != "ioctl").cloned().collect();
+        rule.set_names(names);
+    }
+    filter.set_syscalls(Some(rules));
+    filter
+}
+
 /// Makes the usual filter for a container that holds the given capabilities.
 fn profile(architecture: Architecture, holds: impl Fn(Capability) -> bool) -> LinuxSeccomp {
     let mut allowed: Vec<&str> = tables::ALWAYS.to_vec();

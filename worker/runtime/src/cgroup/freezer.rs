@@ -22,9 +22,13 @@ struct Control {
 impl Hierarchies {
     /// Freezes a cgroup and its descendants, and waits until no process runs. After a failure it is thawed.
     pub(crate) fn freeze(&self, path: &Path) -> Result<(), CgroupError> {
+        self.freeze_by(path, Instant::now() + FREEZE_TIMEOUT)
+    }
+
+    /// Like [`freeze`](Self::freeze), but fails at `deadline`.
+    pub(crate) fn freeze_by(&self, path: &Path, deadline: Instant) -> Result<(), CgroupError> {
         let directory = self.freezer(path).ok_or(CgroupError::NoFreezer)?;
         let Control { file, frozen, .. } = self.control();
-        let deadline = Instant::now() + FREEZE_TIMEOUT;
         let freeze = || -> io::Result<()> {
             loop {
                 // With version 1, each write retries the processes that have not frozen yet.

@@ -43,6 +43,7 @@ mod stdio;
 mod supervise;
 mod terminal;
 pub(crate) mod users;
+mod watchdog;
 mod workdir;
 
 pub use edge::EdgeMain;
@@ -81,6 +82,9 @@ const SEALED: &str = "sealed";
 /// The word that says that namespaces are to be made for a container whose users are others on the node.
 pub(crate) const NAMESPACES: &str = "namespaces";
 
+/// The argument that runs the watchdog of a timed freeze.
+pub(crate) const WATCHDOG: &str = "watchdog";
+
 /// How long those whom a container does not wait for may take to hear the last of it when it has ended.
 const LAST_WORDS: Duration = Duration::from_secs(30);
 
@@ -106,6 +110,12 @@ fn dispatch(args: &[OsString], edge: Option<EdgeMain>) -> ExitCode {
             match users::stay_in_namespaces(joined.first().map(Path::new)) {
                 Ok(()) => return ExitCode::SUCCESS,
                 Err(error) => format!("cannot create namespaces: {error}"),
+            }
+        }
+        [word, limit_ms, targets @ ..] if word == WATCHDOG => {
+            match watchdog::run(&limit_ms.to_string_lossy(), targets) {
+                Ok(()) => return ExitCode::SUCCESS,
+                Err(error) => error.to_string(),
             }
         }
         [] => format!(

@@ -28,10 +28,14 @@ pub(super) fn is_unfilled(volume: &Path) -> io::Result<bool> {
 
 /// Whether `_data` is a mount point or a symlink, so that entries cannot be renamed into it.
 pub(super) fn is_relocated(volume: &Path) -> bool {
+    leaves_mount(volume, Path::new(DATA))
+}
+
+/// Whether a path below a directory crosses a mount point or a symlink.
+pub(super) fn leaves_mount(dir: &Path, path: &Path) -> bool {
     let resolve = ResolveFlag::RESOLVE_NO_XDEV | ResolveFlag::RESOLVE_NO_SYMLINKS;
     let how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_CLOEXEC).resolve(resolve);
-    File::open(volume)
-        .is_ok_and(|volume| matches!(openat2(&volume, DATA, how), Err(Errno::EXDEV | Errno::ELOOP)))
+    File::open(dir).is_ok_and(|dir| matches!(openat2(&dir, path, how), Err(Errno::EXDEV | Errno::ELOOP)))
 }
 
 /// Copies a directory into a volume if that is empty. The caller holds the volume's lock.

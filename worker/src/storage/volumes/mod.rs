@@ -13,9 +13,12 @@
 //! <data>/volumes/<name>/.standalone    present until a service task mounts the volume
 //! <data>/task-volumes/<task>/<n>/_data an anonymous volume of a service task, removed with the task
 //! ```
+//!
+//! [`copies`] lists the files of snapshots, restores and moves.
 
 mod abandoned;
 mod anonymous;
+mod copies;
 mod copy;
 mod device;
 mod events;
@@ -33,6 +36,7 @@ mod standalone_mark;
 mod transfer;
 
 pub use anonymous::KeepError;
+pub use copies::{StepContext, VolumeCopies, VolumeStepError};
 pub use named::{NamedVolume, NamedVolumeError, NamedVolumes};
 pub(crate) use project_files::Seed;
 pub(crate) use transfer::TransferError;
@@ -63,6 +67,7 @@ const DATA: &str = "_data";
 const MAKING: &str = ".making";
 const MOVING: &str = ".moving";
 const PROJECT: &str = ".project";
+const CAPTURE: &str = ".capture";
 const LOCK: &str = ".lock";
 const REMOVING: &str = ".removing";
 
@@ -199,6 +204,11 @@ impl Volumes {
             .join(DATA)
     }
 
+    /// Returns the directory that contains a named volume's data and records.
+    pub(crate) fn directory_of(&self, name: &str) -> PathBuf {
+        self.named.join(name)
+    }
+
     /// The plugins whose volumes there may be.
     pub(crate) fn plugins(&self) -> &VolumePlugins {
         &self.plugins
@@ -333,9 +343,9 @@ fn make(
     Ok((Volume { data, device, plugin: record.plugin.map(|plugin| plugin.name) }, true))
 }
 
-/// Removes the copies of an image's content that a crash left next to a volume, and its versions of project files.
+/// Removes the copies of an image's content that a crash left next to a volume, its versions of project files, and its capture.
 fn remove_copies(dir: &Path) -> io::Result<()> {
-    [MAKING, MOVING, PROJECT].into_iter().try_for_each(|name| remove_tree(&dir.join(name)))
+    [MAKING, MOVING, PROJECT, CAPTURE].into_iter().try_for_each(|name| remove_tree(&dir.join(name)))
 }
 
 /// Locks a volume, and keeps what its file says: see [`abandoned`].

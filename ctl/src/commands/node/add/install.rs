@@ -38,9 +38,19 @@ impl Installer<'_> {
             return Err(AddError::NoSystemd);
         }
         match source.format {
-            Format::Binary => self.binary(source).await,
-            Format::Deb => self.package(source, "deb").await,
-            Format::Rpm => self.package(source, "rpm").await,
+            Format::Binary => self.binary(source).await?,
+            Format::Deb => self.package(source, "deb").await?,
+            Format::Rpm => self.package(source, "rpm").await?,
+        }
+        match self.shell.run("install restic", &["install_restic"]).await {
+            // Only backups need it, and some distributions have no package.
+            Err(error @ AddError::Step { .. }) => {
+                self.printer.warning(&format!(
+                    "{error}\nTo back up volumes, install restic 0.14 or newer on the host."
+                ));
+                Ok(())
+            }
+            installed => installed.map(drop),
         }
     }
 

@@ -107,6 +107,22 @@ install_rpm() {
   fi
 }
 
+install_restic() {
+  if has restic; then
+    return
+  elif has apt-get; then
+    export DEBIAN_FRONTEND=noninteractive
+    set -- install -qy --no-install-recommends --no-remove -o DPkg::Lock::Timeout=120 -o DPkg::Use-Pty=0 restic
+    apt-get "$@" || { apt-get -q update && apt-get "$@"; }
+  elif has dnf; then
+    dnf install -y restic
+  elif has zypper; then
+    zypper --non-interactive install restic
+  else
+    fail "the host has no apt-get, dnf or zypper"
+  fi
+}
+
 # The unit has Type=notify, so the socket accepts requests when this returns.
 start_daemon() { # start|restart
   systemctl enable shoal.service

@@ -244,6 +244,10 @@ impl State {
                 changes.iter().for_each(|change| self.change_volume(change));
                 Ok(None)
             }
+            Change::ChangeBackups(changes) => {
+                changes.iter().try_for_each(|change| self.change_backups(change))?;
+                Ok(None)
+            }
             Change::ChangeCatalog { changes, at } => {
                 let mut catalog = self.catalog.as_ref().clone();
                 changes.iter().try_for_each(|change| catalog.apply(change, *at, self))?;
@@ -339,6 +343,7 @@ impl State {
         }
         self.give_up_leases_of(id);
         if self.records_volumes() {
+            self.lose_backups_on(id);
             self.lose_volumes_on(id);
         } else {
             self.forget_homes_on(id);

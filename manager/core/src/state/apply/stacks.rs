@@ -15,6 +15,9 @@ impl State {
     }
 
     pub(super) fn delete_stack(&mut self, id: StackId) -> Option<Event> {
+        if let Some(stack) = self.stack(id).cloned() {
+            self.remove_policies_of(stack.spec.name.as_str());
+        }
         self.releases.remove_mut(&id);
         self.stacks.remove_mut(&id).then(|| deleted(ObjectId::Stack(id)))
     }

@@ -84,6 +84,11 @@ impl State {
             self.check_number(network, number, IpamOwner::Task(id))?;
             self.check_takes_part(network, node)?;
         }
+        // A hold may have been committed since the scheduler decided.
+        let is_held = |task: &Arc<Task>| crate::backups::pending_reason(self, task, Some(node)).is_some();
+        if self.backups.may_hold_tasks() && self.task(id).is_some_and(is_held) {
+            return Ok(None);
+        }
         let mut has_data = false;
         let event = self.change_task(id, |task| {
             // A task is immutable once it has a node.

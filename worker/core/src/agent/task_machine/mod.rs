@@ -158,7 +158,7 @@ impl TaskMachine {
         if self.is_own() { spec.name.to_string() } else { format!("{}.{slot}", spec.name) }
     }
 
-    /// Reports that another task must first release a port or a volume.
+    /// Reports that the task waits for a port or a volume.
     pub(super) fn wait_for_task(&mut self, message: String) {
         self.set_message(message, Some(TaskReason::WaitingForTask));
     }

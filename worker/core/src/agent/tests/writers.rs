@@ -117,3 +117,19 @@ fn a_restarted_agent_asks_the_managers_before_a_second_task_of_a_slot_writes() {
     let told = full(1, vec![running, writing(task(2, DesiredState::Running))]);
     assert_eq!(done(agent.handle(told, at(30))), [Action::Start(id(2))]);
 }
+
+#[test]
+fn a_rebooted_or_disconnected_node_starts_no_writer_until_a_manager_confirms_it() {
+    let assigned = || vec![writing(task(1, DesiredState::Running))];
+    for desired in [DesiredState::Running, DesiredState::Shutdown] {
+        let (rebooted, _) = Agent::recover(assigned(), &BTreeSet::new(), BTreeMap::new(), at(0));
+        let mut disconnected = agent_with(assigned());
+        disconnected.handle(Event::SessionDown, at(5));
+        for mut agent in [rebooted, disconnected] {
+            assert_eq!(done(agent.handle(step(1, Outcome::Prepared), at(10))), []);
+            assert_eq!(done(agent.handle(Event::SessionUp, at(20))), []);
+            let actions = agent.handle(full(1, vec![writing(task(1, desired))]), at(30));
+            assert_eq!(actions.contains(&Action::Start(id(1))), desired == DesiredState::Running);
+        }
+    }
+}

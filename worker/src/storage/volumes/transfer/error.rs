@@ -22,7 +22,10 @@ pub(crate) enum TransferError {
     NotLocal(String),
     #[error("its directory is a mount point or a symbolic link: extract the archive there with tar")]
     Relocated,
-    #[error("it is not empty: import under another name, or first run 'shoal volume rm' on that node")]
+    #[error(
+        "it is not empty: import under another name or on another node, or replace its data with a snapshot using \
+         'shoal volume restore'"
+    )]
     NotEmpty,
     #[error("it is in use by {}: stop the container or scale its service to 0, and try again", .0.join(", "))]
     InUse(Vec<String>),

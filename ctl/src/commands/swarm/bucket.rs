@@ -1,0 +1,206 @@
+//! The `swarm backup` commands that use the bucket.
+
+use super::{Session, backup::BackupFault};
+use crate::{
+    args::{
+        service::WaitArgs,
+        swarm::backup::{BucketArgs, ResumeArgs, TargetCommand},
+    },
+    client::Client,
+    commands::{cluster_support, retry::is_lost, service::converge},
+    error::CliError,
+    output::{progress::Goal, times},
+    terminal,
+};
+use proto::{
+    model::{Problems, cluster::VOLUMES_LEVEL},
+    wire::{
+        BackupTarget, GetRecoveryRequest, GetRecoveryResponse, GetServiceRequest, ListVolumeBackupsRequest,
+        ListVolumeBackupsResponse, RestoreFromBucketRequest, ResumeBackupsRequest, SetBackupTargetRequest,
+    },
+};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use tonic::{Code, Status};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How many polls in a row may fail, as during an election.
+const LOST_POLLS_MAX: u32 = 80;
+/// Limits the wait for services, which may never fit on fewer nodes than they had.
+const SERVICES_TIMEOUT: Duration = Duration::from_secs(300);
+const STANDBY: &str = "The cluster is in standby: the bucket is read-only, and scheduled snapshots, scheduled jobs and \
+                       ACME requests are off. If it replaces the original cluster, run 'shoal swarm backup resume'.";
+const HELD: &str =
+    "Tasks and volumes are on hold: add nodes, then run 'shoal swarm backup resume --services'.";
+
+/// Runs `swarm backup target`.
+pub(super) async fn target(session: &Session, command: TargetCommand) -> Result<(), CliError> {
+    let target = match command {
+        TargetCommand::Set(args) => Some(read_target(args.url, args.bucket)?),
+        TargetCommand::Rm => None,
+        TargetCommand::Show => return show(session).await,
+    };
+    let client = session.client().await?;
+    let before = status(&client).await?.ok_or(BackupFault::BucketUnsupported)?;
+    let url = target.as_ref().map(|target| target.url.clone());
+    client
+        .volume_backups()
+        .set_backup_target(SetBackupTargetRequest { target })
+        .await
+        .map_err(CliError::cluster)?;
+    if url.is_some() && !before.is_standby {
+        wait_for_copy(&client, before.now).await?;
+        session.printer.note(
+            "shoal: a restore needs the key from 'shoal swarm backup key': store it outside the cluster",
+        );
+    }
+    Ok(session.printer.line(&url.unwrap_or(before.target_url))?)
+}
+
+async fn show(session: &Session) -> Result<(), CliError> {
+    let status = status(&session.client().await?).await?;
+    let status = status.filter(|status| !status.target_url.is_empty()).ok_or(BackupFault::NoBucket)?;
+    let access = if status.is_standby { "read-only (standby)" } else { "read-write" };
+    let copied = status.cluster_backup_at.map_or_else(|| "never".to_owned(), times::go_text);
+    session
+        .printer
+        .line(&format!("URL: {}\nAccess: {access}\nCluster state copied: {copied}", status.target_url))?;
+    if !status.cluster_backup_error.is_empty() {
+        session.printer.line(&format!("Error: {}", status.cluster_backup_error))?;
+    }
+    Ok(())
+}
+
+/// Builds a bucket's settings from the options and stdin. The server validates them.
+pub(super) fn read_target(url: String, args: BucketArgs) -> Result<BackupTarget, CliError> {
+    let Some(access_key) = args.access_key else {
+        return Err(Problems::one("--access-key", "is required for a bucket, with --secret-key-stdin").into());
+    };
+    let ca_pem = match args.ca_file {
+        Some(path) => std::fs::read_to_string(&path)
+            .map_err(|source| BackupFault::Read { path: path.into(), source })?,
+        None => String::new(),
+    };
+    let secret_key = terminal::read_hidden().map_err(CliError::Answer)?;
+    Ok(BackupTarget { url, access_key, secret_key, region: args.region.unwrap_or_default(), ca_pem })
+}
+
+/// Returns the state of the backups, or `None` if the cluster is too old to have a bucket.
+pub(super) async fn status(client: &Client) -> Result<Option<ListVolumeBackupsResponse>, CliError> {
+    if cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level < VOLUMES_LEVEL {
+        return Ok(None);
+    }
+    list(client).await.map(Some).map_err(CliError::cluster)
+}
+
+async fn list(client: &Client) -> Result<ListVolumeBackupsResponse, Status> {
+    Ok(client.volume_backups().list_volume_backups(ListVolumeBackupsRequest::default()).await?.into_inner())
+}
+
+/// Waits until the bucket has a copy of the state from `since` or later. The request for it has cleared any earlier error.
+pub(super) async fn wait_for_copy(client: &Client, since: i64) -> Result<(), CliError> {
+    let mut lost_polls = 0;
+    loop {
+        match tolerate(list(client).await, &mut lost_polls)? {
+            Some(status) if status.target_url.is_empty() => return Err(BackupFault::NoBucket.into()),
+            Some(status) if !status.cluster_backup_error.is_empty() => {
+                return Err(BackupFault::NotCopied(status.cluster_backup_error).into());
+            }
+            Some(status) if status.cluster_backup_at >= Some(since) => return Ok(()),
+            _ => sleep(POLL_INTERVAL).await,
+        }
+    }
+}
+
+/// Returns `None` for a poll that is to be retried.
+fn tolerate<T>(polled: Result<T, Status>, lost_polls: &mut u32) -> Result<Option<T>, CliError> {
+    *lost_polls = if polled.is_ok() { 0 } else { *lost_polls + 1 };
+    match polled {
+        Err(status) if is_lost(&status) && *lost_polls < LOST_POLLS_MAX => Ok(None),
+        polled => polled.map(Some).map_err(CliError::cluster),
+    }
+}
+
+/// Runs `swarm backup restore` with a URL.
+pub(super) async fn restore(session: &Session, request: RestoreFromBucketRequest) -> Result<(), CliError> {
+    let (nodes_lost, hold) = (request.nodes_lost, request.hold);
+    let client = session.client().await?;
+    let restored =
+        client.node_backups().restore_from_bucket(request).await.map_err(CliError::node)?.into_inner();
+    session
+        .printer
+        .line(&format!("Restored the cluster state of {}.", times::go_text(restored.created_at)))?;
+    let summary = if nodes_lost {
+        "The old nodes were removed, and this node is the only manager.\n\n".to_owned()
+    } else {
+        super::founded_anew(&restored.cluster.unwrap_or_default())
+    };
+    super::backup::print_restored(session, &client, summary).await?;
+    restored.warnings.iter().for_each(|warning| session.printer.warning(warning));
+    let recovered = if nodes_lost { wait_for_recovery(session, &client).await } else { Ok(()) };
+    if hold {
+        session.printer.line(HELD)?;
+    }
+    session.printer.line(STANDBY)?;
+    recovered
+}
+
+/// Runs `swarm backup resume`.
+pub(super) async fn resume(session: &Session, args: ResumeArgs) -> Result<(), CliError> {
+    let client = session.client().await?;
+    let before = status(&client).await?.ok_or(BackupFault::BucketUnsupported)?;
+    let request = ResumeBackupsRequest { only_services: args.services };
+    client.volume_backups().resume_backups(request).await.map_err(CliError::cluster)?;
+    session.printer.line(if args.services { STANDBY } else { "The cluster has left standby." })?;
+    if !args.services && !before.target_url.is_empty() {
+        wait_for_copy(&client, before.now).await?;
+    }
+    wait_for_recovery(session, &client).await
+}
+
+/// Waits for the volumes and then the services, and reports those that need the user.
+async fn wait_for_recovery(session: &Session, client: &Client) -> Result<(), CliError> {
+    let report = wait_for_volumes(session, client).await?;
+    report.warnings.iter().for_each(|warning| session.printer.warning(warning));
+    if !report.failures.is_empty() {
+        return Err(BackupFault::VolumesNotRestored(report.failures).into());
+    }
+    let services = Box::pin(wait_for_services(session, client, report.service_ids));
+    tokio::select! {
+        biased;
+        // Otherwise it would end only the wait for one service.
+        signal = tokio::signal::ctrl_c() => signal.map_err(CliError::Signal),
+        waited = timeout(SERVICES_TIMEOUT, services) => waited.map_err(|_| BackupFault::ServicesNotRunning)?,
+    }
+}
+
+async fn wait_for_volumes(session: &Session, client: &Client) -> Result<GetRecoveryResponse, CliError> {
+    let (mut shown, mut lost_polls) = (Vec::<String>::new(), 0);
+    loop {
+        let polled = client.backups().get_recovery(GetRecoveryRequest {}).await;
+        if let Some(report) = tolerate(polled, &mut lost_polls)?.map(tonic::Response::into_inner)
+            && !report.is_starting
+        {
+            if report.restoring.is_empty() {
+                return Ok(report);
+            }
+            if report.restoring != shown {
+                shown = report.restoring;
+                session.printer.note(&format!("Restoring volumes: {}", shown.join(", ")));
+            }
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn wait_for_services(session: &Session, client: &Client, ids: Vec<String>) -> Result<(), CliError> {
+    let args = WaitArgs { detach: None, quiet: false };
+    for service in ids {
+        let service = match client.control().get_service(GetServiceRequest { service }).await {
+            Err(status) if status.code() == Code::NotFound => continue,
+            found => found.map_err(CliError::cluster)?.into_inner(),
+        };
+        converge::wait(session, client.clone(), &service, Goal::Restart, &args).await?;
+    }
+    Ok(())
+}

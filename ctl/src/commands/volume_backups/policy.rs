@@ -1,0 +1,98 @@
+//! `volume update` and `swarm update --volume-backup`.
+
+use super::rejection;
+use crate::{args::volume_backups::UpdateArgs, client::Client, commands::Session, error::CliError};
+use proto::{
+    model::{BackupMode, BackupPolicy, Problems},
+    wire::{self, SetBackupPolicyRequest},
+};
+
+/// Sets or removes the policy of a volume.
+pub async fn update(session: &Session, args: UpdateArgs) -> Result<(), CliError> {
+    let request = for_volume(&args)?;
+    set(session, &session.client().await?, request).await?;
+    Ok(session.printer.line(&args.name)?)
+}
+
+/// Sends a policy, and prints the warnings.
+pub async fn set(
+    session: &Session,
+    client: &Client,
+    request: SetBackupPolicyRequest,
+) -> Result<(), CliError> {
+    let response = client.volume_backups().set_backup_policy(request).await.map_err(rejection)?.into_inner();
+    response.warnings.iter().for_each(|warning| session.printer.warning(warning));
+    Ok(())
+}
+
+fn for_volume(args: &UpdateArgs) -> Result<SetBackupPolicyRequest, Problems> {
+    const FLAG: &str = "--backup";
+    let (volume, scripts) =
+        (args.name.clone(), [&args.backup_command, &args.backup_before, &args.backup_after]);
+    if args.backup == "default" {
+        if scripts.iter().any(|script| script.is_some()) {
+            return Err(Problems::one(FLAG, "the default policy has no commands: specify a schedule"));
+        }
+        return Ok(SetBackupPolicyRequest { volume, policy: None });
+    }
+    let [command, before, after] = scripts.map(|script| match script {
+        Some(script) => vec!["/bin/sh".to_owned(), "-c".to_owned(), script.clone()],
+        None => Vec::new(),
+    });
+    let options = args.backup.parse::<BackupPolicy>().map_err(|error| Problems::one(FLAG, error))?;
+    let policy = BackupPolicy { command, before, after, ..options };
+    policy.validate().map_err(|error| Problems::one(FLAG, error))?;
+    Ok(SetBackupPolicyRequest { volume, policy: Some(wire::BackupPolicy::from(&policy)) })
+}
+
+/// Parses the cluster's default policy.
+pub fn for_cluster(text: &str) -> Result<SetBackupPolicyRequest, Problems> {
+    const FLAG: &str = "--volume-backup";
+    let policy = text.parse::<BackupPolicy>().map_err(|error| Problems::one(FLAG, error))?;
+    if policy.mode == BackupMode::Dump || policy.service.is_some() {
+        let message =
+            "the default policy has no commands: set mode=dump and service= with 'shoal volume update'";
+        return Err(Problems::one(FLAG, message));
+    }
+    if policy.cron.is_none() && policy != BackupPolicy::default() {
+        return Err(Problems::one(FLAG, "`off` takes no options: remove them, or specify a schedule"));
+    }
+    let policy = policy.cron.is_some().then(|| wire::BackupPolicy::from(&policy));
+    Ok(SetBackupPolicyRequest { volume: String::new(), policy })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn policy(backup: &str, command: Option<&str>) -> Result<Option<wire::BackupPolicy>, Problems> {
+        let args = UpdateArgs {
+            backup: backup.into(),
+            backup_command: command.map(str::to_owned),
+            backup_before: None,
+            backup_after: None,
+            name: "db".into(),
+        };
+        Ok(for_volume(&args)?.policy)
+    }
+
+    #[test]
+    fn off_overrides_the_default_for_a_volume_and_removes_it_for_the_cluster() {
+        assert_eq!(policy("off", None).unwrap().unwrap().cron, "off");
+        assert_eq!(policy("default", None).unwrap(), None);
+        assert_eq!(for_cluster("off").unwrap().policy, None);
+        assert!(for_cluster("off,keep=7d").is_err());
+    }
+
+    #[test]
+    fn a_command_runs_in_a_shell_and_only_for_a_dump() {
+        let dump = policy("@daily,mode=dump", Some("dump -U $USER")).unwrap().unwrap();
+        assert_eq!(dump.command, ["/bin/sh", "-c", "dump -U $USER"]);
+        for (backup, command) in
+            [("default", Some("dump")), ("@daily", Some("dump")), ("@daily,mode=dump", None)]
+        {
+            assert!(policy(backup, command).is_err(), "{backup}");
+        }
+        assert!(for_cluster("@daily,mode=dump").is_err());
+    }
+}

@@ -1,0 +1,73 @@
+//! `volume restore`.
+
+use super::{operation::Operations, rejection};
+use crate::{
+    args::volume_backups::RestoreArgs,
+    commands::{
+        Session,
+        image::{SaveError, save::check_output},
+        volume_transfer::OutputFile,
+    },
+    error::CliError,
+};
+use proto::wire::{
+    VolumeSnapshotSelector,
+    start_volume_operation_request::{Kind, Restore},
+};
+use std::{
+    io::{self, Write},
+    path::Path,
+};
+
+/// Restores a snapshot into a volume and prints its name, or writes the snapshot to a file.
+pub async fn run(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
+    let snapshot = args.snapshot.unwrap_or_default();
+    if let Some(path) = args.output.as_deref() {
+        let selector =
+            VolumeSnapshotSelector { volume: args.name, node: args.from.unwrap_or_default(), snapshot };
+        return download(session, selector, (path != Path::new("-")).then_some(path)).await;
+    }
+    let new_name = args.new_name.clone().unwrap_or_default();
+    let restore = Restore { snapshot, new_name, to_node: args.node.unwrap_or_default() };
+    let mut operations = Operations::connect(session).await?;
+    let restored = operations.run(&args.name, args.from, Kind::Restore(restore)).await?;
+    session.printer.note(&format!("Restored snapshot {} on node {}", restored.snapshot, restored.hostname));
+    if args.new_name.is_none() {
+        operations.await_services(&restored).await?;
+    }
+    Ok(session.printer.line(&args.new_name.unwrap_or(args.name))?)
+}
+
+/// Writes a snapshot to stdout, or to a file that is replaced only on success.
+async fn download(
+    session: &Session,
+    selector: VolumeSnapshotSelector,
+    path: Option<&Path>,
+) -> Result<(), CliError> {
+    check_output(path)?;
+    let failed = |source: io::Error| {
+        CliError::from(SaveError::Write {
+            path: path.unwrap_or(Path::new("standard output")).to_owned(),
+            source,
+        })
+    };
+    let mut backups = session.client().await?.volume_backups();
+    let mut chunks = backups.read_volume_snapshot(selector).await.map_err(rejection)?.into_inner();
+    let mut output = path.map(OutputFile::create).transpose().map_err(failed)?;
+    let is_temporary = output.as_ref().is_some_and(OutputFile::is_temporary);
+    let receive = async {
+        while let Some(chunk) = chunks.message().await.map_err(CliError::cluster)? {
+            match &mut output {
+                Some(output) => output.file.write_all(&chunk.data).map_err(failed)?,
+                None => session.printer.data(&chunk.data).map_err(|error| failed(error.0))?,
+            }
+        }
+        Ok::<(), CliError>(())
+    };
+    tokio::select! {
+        received = receive => received?,
+        // Returning removes the temporary file.
+        Ok(()) = tokio::signal::ctrl_c(), if is_temporary => return Err(failed(io::ErrorKind::Interrupted.into())),
+    }
+    output.map_or(Ok(()), OutputFile::commit).map_err(failed)
+}

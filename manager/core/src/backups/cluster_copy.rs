@@ -1,0 +1,161 @@
+//! When the cluster state is copied to the bucket, and which copies are kept.
+
+use crate::state::State;
+use proto::{
+    model::{BackupTarget, Timestamp},
+    wire::ResticSnapshot,
+};
+use std::{
+    cmp::Reverse,
+    collections::BTreeSet,
+    hash::{DefaultHasher, Hash, Hasher},
+    time::Duration,
+};
+
+/// How long after a change the copy starts, so that the changes of one deployment share it.
+const CHANGE_DELAY: Duration = Duration::from_secs(10);
+/// Doubles with each failure, up to `RETRY_DOUBLINGS_MAX` times.
+const RETRY_DELAY: Duration = Duration::from_secs(15);
+const RETRY_DOUBLINGS_MAX: u32 = 6;
+const DAYS_KEPT: usize = 7;
+const DAY_MS: i64 = 24 * 3600 * 1000;
+
+/// One leader's schedule. A new leader does not know what the last copy has, so it writes one at once.
+#[derive(Default)]
+pub struct Schedule {
+    /// The bucket and the time of the managers' last backup, at the last attempt.
+    request: Option<(BackupTarget, Option<Timestamp>)>,
+    fingerprint: u64,
+    due_at: Option<Timestamp>,
+    failures: u32,
+}
+
+impl Schedule {
+    /// Returns the bucket if a copy of this state is due. The caller passes the outcome to [`Schedule::record`].
+    pub fn take_due(&mut self, state: &State, now: Timestamp) -> Option<BackupTarget> {
+        let target = writable_target(state)?;
+        let request = Some((target.clone(), state.cluster()?.backups.last_at));
+        let fingerprint = fingerprint(state);
+        if fingerprint != self.fingerprint {
+            self.due_at.get_or_insert(now + CHANGE_DELAY);
+        }
+        if request == self.request && self.due_at.is_none_or(|at| at > now) {
+            return None;
+        }
+        *self = Self { request, fingerprint, due_at: None, failures: self.failures };
+        Some(target.clone())
+    }
+
+    /// Returns whether only a change of the state, and not time alone, can make a copy due.
+    pub fn is_idle(&self, state: &State) -> bool {
+        self.due_at.is_none() || writable_target(state).is_none()
+    }
+
+    /// Schedules a retry unless the attempt succeeded.
+    pub fn record(&mut self, has_succeeded: bool, now: Timestamp) {
+        if has_succeeded {
+            self.failures = 0;
+        } else {
+            self.due_at = Some(now + RETRY_DELAY * 2_u32.pow(self.failures));
+            self.failures = (self.failures + 1).min(RETRY_DOUBLINGS_MAX);
+        }
+    }
+}
+
+/// Returns the bucket, unless the cluster is in standby.
+pub fn writable_target(state: &State) -> Option<&BackupTarget> {
+    state.backups().target.as_ref().filter(|_| !state.backups().is_standby)
+}
+
+/// Hashes what a restore cannot do without. Tasks, replica counts under autoscaling and snapshots change all the time, and a
+/// restore does not need the latest ones.
+fn fingerprint(state: &State) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    for service in state.services() {
+        let version =
+            if state.is_autoscaled(service.id) { service.task_version } else { service.spec_version };
+        (service.id, version).hash(&mut hasher);
+    }
+    state.cluster().map(|cluster| cluster.version).hash(&mut hasher);
+    state.stacks().for_each(|stack| stack.version.hash(&mut hasher));
+    state.payloads().for_each(|payload| payload.version.hash(&mut hasher));
+    for issued in state.certificates().filter_map(|certificate| certificate.issued.as_ref()) {
+        issued.leaf.not_after.hash(&mut hasher);
+    }
+    state.catalog().blobs.keys().for_each(|digest| digest.hash(&mut hasher));
+    state.volumes().for_each(|copy| (&copy.name, copy.node, copy.status as u8).hash(&mut hasher));
+    let backups = state.backups();
+    backups.sets.values().for_each(|set| (set.id, set.node, &set.labels).hash(&mut hasher));
+    backups.policies.values().for_each(|stored| stored.since.hash(&mut hasher));
+    backups.default_policy.as_ref().map(|stored| stored.since).hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Returns the time of a new copy. A restore takes the latest one, so it follows all `copies` even if a clock was ahead.
+pub fn time_of_next(state: &State, copies: &[ResticSnapshot], now: Timestamp) -> Timestamp {
+    let requested_at = state.cluster().and_then(|cluster| cluster.backups.last_at);
+    let after_copies = copies.iter().map(|copy| Timestamp(copy.created_at.saturating_add(1)));
+    after_copies.chain(requested_at).fold(now, Ord::max)
+}
+
+/// Returns the IDs of all copies but the newest `kept`, and the last one of each of the last seven days that have any.
+pub fn expired(mut copies: Vec<ResticSnapshot>, kept: usize) -> Vec<String> {
+    copies.sort_by_key(|copy| Reverse(copy.created_at));
+    let (mut days, mut expired) = (BTreeSet::new(), Vec::new());
+    for (index, copy) in copies.into_iter().enumerate() {
+        let is_daily = days.len() < DAYS_KEPT && days.insert(copy.created_at / DAY_MS);
+        if index >= kept && !is_daily {
+            expired.push(copy.id);
+        }
+    }
+    expired
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        backups::{BackupChange, recovery::tests::target, transaction},
+        testing::{TestHarness, service},
+    };
+
+    #[test]
+    fn a_copy_follows_a_request_a_change_and_a_failure_except_in_standby() {
+        let (mut harness, mut schedule) = (TestHarness::new(), Schedule::default());
+        let now = harness.now;
+        let request = |harness: &mut TestHarness| {
+            harness.edit_cluster(|cluster| crate::cluster::backups::set_due(cluster, now));
+        };
+        assert_eq!(schedule.take_due(&harness.state, now), None);
+        harness.apply(&transaction(vec![BackupChange::SetTarget { target: Some(target()), at: now }]));
+        assert_eq!(schedule.take_due(&harness.state, now), Some(target()));
+        assert_eq!(schedule.take_due(&harness.state, now + CHANGE_DELAY), None);
+        assert!(schedule.is_idle(&harness.state));
+
+        harness.create(service("web"));
+        assert_eq!(schedule.take_due(&harness.state, now), None);
+        assert!(!schedule.is_idle(&harness.state));
+        assert_eq!(schedule.take_due(&harness.state, now + CHANGE_DELAY), Some(target()));
+
+        schedule.record(false, now);
+        assert_eq!(schedule.take_due(&harness.state, now), None);
+        assert_eq!(schedule.take_due(&harness.state, now + RETRY_DELAY), Some(target()));
+
+        schedule.record(false, now);
+        request(&mut harness);
+        assert_eq!(schedule.take_due(&harness.state, now), Some(target()));
+
+        harness.apply(&transaction(vec![BackupChange::SetStandby(true)]));
+        request(&mut harness);
+        assert_eq!(schedule.take_due(&harness.state, now), None);
+    }
+
+    #[test]
+    fn the_newest_copies_and_one_a_day_are_kept() {
+        let twice_a_day =
+            |n: i64| ResticSnapshot { id: n.to_string(), created_at: n * DAY_MS / 2, ..Default::default() };
+        let copies: Vec<_> = (0..16).map(twice_a_day).collect();
+        assert_eq!(time_of_next(&State::default(), &copies, Timestamp(0)), Timestamp(15 * DAY_MS / 2 + 1));
+        assert_eq!(expired(copies, 4), ["10", "8", "6", "4", "2", "1", "0"]);
+    }
+}

@@ -1,0 +1,159 @@
+//! Why a request or a transition is rejected.
+
+use super::{Busy, plan::NAME_BYTES_MAX};
+use crate::requests::find::FindError;
+use proto::model::{Name, volume_backup::BackupPolicyError};
+
+/// Why a request or a transition is rejected. The fields are the names that the message shows.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs)] // Each variant's message documents it.
+pub enum BackupError {
+    #[error("the cluster does not support volume backups and moves yet: upgrade all managers")]
+    Unsupported,
+    #[error("{0}")]
+    Invalid(&'static str),
+    #[error(
+        "invalid volume name {0:?}: use at most {NAME_BYTES_MAX} letters, digits, `_`, `.` and `-`; host paths are not supported"
+    )]
+    InvalidName(String),
+    #[error(transparent)]
+    Policy(#[from] BackupPolicyError),
+    #[error(transparent)]
+    Node(#[from] FindError),
+    #[error(transparent)]
+    Busy(#[from] Busy),
+    #[error("volume {0} is outside your stacks")]
+    Denied(String),
+    #[error("only an admin may set the cluster's default backup policy")]
+    DefaultDenied,
+    #[error("volume {0} was not found: list the volumes with `shoal volume ls --cluster`")]
+    NoVolume(String),
+    #[error("volume {0} has no snapshot: list the snapshots with `shoal volume snapshot ls`")]
+    NoSnapshots(String),
+    #[error(
+        "snapshot {id} of volume {volume} was not found: list them with `shoal volume snapshot ls {volume}`"
+    )]
+    NoSnapshot { volume: String, id: String },
+    #[error("volume operation {0} was not found: only recent ones are kept")]
+    NoOperation(String),
+    #[error("several snapshots start with {0}: use the full ID")]
+    AmbiguousSnapshot(String),
+    #[error(
+        "volume {volume} has copies on nodes {nodes}: select one with --node, or with --from for a restore or move"
+    )]
+    AmbiguousVolume { volume: String, nodes: String },
+    #[error("volume {0} is not stored on a node's disk: use the tools of its driver or file server")]
+    External(String),
+    #[error(
+        "volume {volume} on node {node} was given up: make it current with `shoal volume adopt`, or export it"
+    )]
+    Abandoned { volume: String, node: String },
+    #[error(
+        "volume {volume} is in use on node {node}, where it has other snapshots or another owner: restore those, or use --as"
+    )]
+    Superseded { volume: String, node: String },
+    #[error(
+        "the backup policy of volume {volume} is set by stack {stack}: remove x-backup from one of the two stacks"
+    )]
+    PolicyTaken { volume: String, stack: String },
+    #[error("volume {0} already exists or is reserved: choose another name")]
+    NameTaken(String),
+    #[error(
+        "volume {volume} on node {node} holds other data that is in use or has another owner: choose another node, or restore with --as"
+    )]
+    Occupied { volume: String, node: String },
+    #[error("volume {volume} is already on node {node}")]
+    AlreadyThere { volume: String, node: String },
+    #[error(
+        "node {0} is down or was removed: retry when it is ready, or restore a snapshot with `shoal volume restore --node NODE`"
+    )]
+    NodeDown(String),
+    #[error("node {0} does not support volume backups and moves: upgrade it")]
+    OldNode(String),
+    #[error("no other node can take volume {0}: add or activate one")]
+    NoTarget(String),
+    #[error("service {service} cannot run on node {node}: {why}")]
+    Unfit { service: Name, node: String, why: String },
+    #[error(
+        "service {service} needs host path {path}, which does not move to node {node}: use a volume, or provide the path there and set x-anywhere on the mount"
+    )]
+    HostPath { service: Name, path: String, node: String },
+    #[error(
+        "volume {volume} cannot change nodes: service {service} is global, or its mount is not bound to one copy; use `shoal volume export` and `import`"
+    )]
+    PerNode { volume: String, service: Name },
+    #[error(
+        "volume {volume} is mounted together with {other}, which would stay behind: move both with `shoal volume move`"
+    )]
+    Apart { volume: String, other: String },
+    #[error(
+        "volume {volume} is mounted together with {other}, which has no usable snapshot: import and adopt a copy of {other}, or \
+         remove node {node} and give it up with `shoal volume rm --force --node {node} {other}`; then retry"
+    )]
+    Incomplete { volume: String, other: String, node: String },
+    #[error(
+        "snapshot {id} of volume {volume} is a dump: read it with `shoal volume restore --snapshot {id} -o FILE {volume}`"
+    )]
+    Dump { volume: String, id: String },
+    #[error(
+        "snapshot {id} of volume {volume} is only on nodes that are down: start one, or choose another snapshot"
+    )]
+    Unreachable { volume: String, id: String },
+    #[error(
+        "the snapshots of volume {volume} in {location} are unavailable: start or remove the node, or end the standby with `shoal swarm backup resume`"
+    )]
+    Unavailable { volume: String, location: String },
+    #[error("volume {0} has too many snapshots: remove some with `shoal volume snapshot rm`")]
+    TooManySnapshots(String),
+    #[error(
+        "no running task of the volume's stack can run the backup commands of volume {0}: start its service, or correct `service` in the policy"
+    )]
+    NoCommandTask(String),
+    #[error(
+        "several services write to volume {0}: set `service` in its backup policy to the one that runs the commands"
+    )]
+    SeveralWriters(String),
+    #[error("job {0} is running on the volume: retry when it has finished")]
+    JobRunning(Name),
+    #[error("the tasks that mount volume {0} have not stopped: check them with `shoal service ps`")]
+    NotStopped(String),
+    #[error("the operation timed out on node {0}: check that node's log, and retry")]
+    TimedOut(String),
+    #[error("the operation is switching to the new data, and can no longer be canceled")]
+    Switching,
+    #[error("the operation has finished, or is in another phase")]
+    WrongPhase,
+}
+
+/// The class of a [`BackupError`], which selects its status code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ErrorKind {
+    /// The request is malformed.
+    Invalid,
+    /// It names something that does not exist.
+    NotFound,
+    /// The user may not make it.
+    Denied,
+    /// The state does not allow it now.
+    Precondition,
+}
+
+impl BackupError {
+    /// Returns its class.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NoVolume(_)
+            | Self::NoSnapshots(_)
+            | Self::NoSnapshot { .. }
+            | Self::NoOperation(_)
+            | Self::Node(FindError::NotFound { .. }) => ErrorKind::NotFound,
+            Self::Invalid(_)
+            | Self::InvalidName(_)
+            | Self::Policy(_)
+            | Self::Node(_)
+            | Self::AmbiguousSnapshot(_) => ErrorKind::Invalid,
+            Self::Denied(_) | Self::DefaultDenied => ErrorKind::Denied,
+            _ => ErrorKind::Precondition,
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Holds: stopping the tasks of an operation's volumes, keeping their replacements pending, and ending a hold that is stuck.
+
+use super::{
+    BackupError, Operation, OperationKind, Phase, VolumeBackups, finish,
+    mounts::{Mounter, tasks_using},
+    phases::awaits_retirement,
+    select::{hostname, is_ready},
+};
+use crate::{
+    Decision,
+    decision::unchanged,
+    liveness::Liveness,
+    moment::Moment,
+    orchestrator::{
+        handover::OLD_TASK_WAIT,
+        is_lost, replace,
+        slots::{SlotTasks, is_live},
+    },
+    state::{Change, State},
+};
+use proto::model::{IdSource, NodeId, RolloutOrder, Task, Timestamp, container::STOP_GRACE_PERIOD};
+use std::{collections::BTreeSet, time::Duration};
+
+/// The limit of a final pass, which reads every changed file.
+const FINAL_PASS_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
+/// The limit of a commit or a retirement, which only rename directories.
+const RENAME_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// An operation is using a volume.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("a {kind} operation on volume {volume} is in progress: retry when it has finished")]
+pub struct Busy {
+    kind: &'static str,
+    volume: String,
+}
+
+impl Busy {
+    pub(super) fn of(operation: &Operation) -> Self {
+        Self { kind: operation.kind.name(), volume: Vec::from_iter(operation.names()).join(", ") }
+    }
+}
+
+/// Checks that no operation reads or replaces a volume.
+pub fn check_idle(state: &State, name: &str) -> Result<(), Busy> {
+    let found =
+        state.backups().active().find(|it| it.kind.touches_volumes() && it.names().any(|busy| busy == name));
+    found.map_or(Ok(()), |operation| Err(Busy::of(operation)))
+}
+
+impl VolumeBackups {
+    /// Returns false if [`pending_reason`] is `None` for every task.
+    pub(crate) fn may_hold_tasks(&self) -> bool {
+        self.holds_services
+            || !self.awaiting_restore.is_empty()
+            || self.retirements.iter().any(|it| it.renamed_at.is_none())
+            || self.active().any(is_holding)
+    }
+}
+
+fn is_holding(operation: &Operation) -> bool {
+    matches!(operation.phase, Phase::Stopping | Phase::Switching)
+}
+
+/// Returns the tasks that must stop for an operation, with duplicates.
+pub(super) fn held_tasks<'a>(state: &'a State, operation: &Operation) -> Vec<&'a Task> {
+    let names = operation.volumes.iter().map(|volume| operation.target_name(volume));
+    names
+        .flat_map(|name| [operation.source, operation.target].map(|node| tasks_using(state, name, node)))
+        .flatten()
+        .collect()
+}
+
+/// Returns whether the nodes have confirmed the end of all tasks on an operation's volumes. Only a restore to another node
+/// accepts a task on a node that is down, whose copy it gives up.
+pub fn has_stopped(state: &State, operation: &Operation) -> bool {
+    let is_restore = matches!(operation.kind, OperationKind::Restore { .. });
+    let is_given_up = |task: &Task| {
+        is_restore && task.node != Some(operation.target) && is_lost(state, task) && !is_live(task)
+    };
+    is_holding(operation)
+        && lost_node(state, operation).is_none()
+        && held_tasks(state, operation).into_iter().all(is_given_up)
+}
+
+/// Returns why a task may not be assigned now, to `node` if that is chosen already.
+///
+/// This also runs when an assignment is applied, so it belongs to the feature level.
+pub(crate) fn pending_reason(state: &State, task: &Task, node: Option<NodeId>) -> Option<String> {
+    let backups = state.backups();
+    if backups.holds_services && !task.preflight {
+        return Some(
+            "services are on hold after a restore: start them with `shoal swarm backup resume --services`"
+                .to_owned(),
+        );
+    }
+    if task.spec.task.container.mounts.is_empty() || task.preflight {
+        return None;
+    }
+    let mounts = |name: &str, node: NodeId| Mounter::of(state, task, node).mounts(name);
+    let home = || task.node.or_else(|| state.homes_of(&task.spec, task.slot).next().map(|(_, node)| node));
+    // A slot that is bound to another node has its own copy.
+    let needs = |name: &str, on: NodeId| {
+        mounts(name, on) && (node == Some(on) || home().is_none_or(|home| home == on))
+    };
+    for operation in backups.active().filter(|it| is_holding(it)) {
+        let mut names = operation.volumes.iter().map(|volume| operation.target_name(volume));
+        if let Some(name) = names.find(|name| needs(name, operation.source) || needs(name, operation.target))
+        {
+            return Some(format!("waiting for the {} of volume {name}", operation.kind.name()));
+        }
+    }
+    let mut awaited = backups.awaiting_restore.iter().filter_map(|&id| backups.set(id));
+    // A global task's node may be the one that gets the volume.
+    let awaits = |name: &str, on: NodeId| needs(name, on) || (task.node.is_some() && mounts(name, on));
+    if let Some(set) = awaited.find(|set| awaits(&set.name, set.node)) {
+        return Some(format!("waiting for the restore of volume {} from the bucket", set.name));
+    }
+    let old = backups
+        .retirements
+        .iter()
+        .find(|it| it.renamed_at.is_none() && node == Some(it.node) && mounts(&it.name, it.node))?;
+    Some(format!(
+        "waiting for node {} to rename its old copy of volume {}",
+        hostname(state, old.node),
+        old.name
+    ))
+}
+
+/// Fails the operations that cannot continue, and replaces the tasks of held volumes. That counts as no restart.
+pub(crate) fn decide(state: &State, now: Timestamp, liveness: &Liveness, ids: &mut dyn IdSource) -> Decision {
+    let moment = Moment::new(now, liveness);
+    let (mut decision, mut slots) = (Decision::default(), BTreeSet::new());
+    for operation in state.backups().active() {
+        let mut error = lost_node(state, operation).map(|node| BackupError::NodeDown(hostname(state, node)));
+        if let Some((limit, timeout)) = time_limit(state, operation) {
+            // Operations record the wall clock, as their schedules do.
+            let since = Timestamp(operation.phase_since.0.saturating_sub(liveness.wall_ahead_ms));
+            // A new leader repeats the phase's steps.
+            let due = moment.due(since + limit, limit).max(moment.leader_since + limit);
+            if due > now {
+                decision.wake(due);
+            } else {
+                error = error.or(Some(timeout));
+            }
+        }
+        if let Some(error) = error {
+            // Two operations may share a set, so the next one is decided from the resulting state.
+            decision.transactions.extend(
+                finish(state, operation.id, Some(error.to_string()), Vec::new(), liveness.wall(now)).ok(),
+            );
+            decision.wake(now);
+            return decision;
+        }
+        if is_holding(operation) {
+            let live = held_tasks(state, operation).into_iter().filter(|task| is_live(task));
+            slots.extend(live.map(|task| (task.service, task.slot)));
+        }
+    }
+    for (id, key) in slots {
+        let Some(service) = state.service(id).filter(|it| !it.removing && !it.spec.mode.is_job()) else {
+            continue;
+        };
+        let tasks = Vec::from_iter(state.tasks_in(id, key).map(|task| &**task));
+        let slot = SlotTasks { key, tasks: &tasks };
+        let (mut changes, new) = replace(state, service, &slot, RolloutOrder::StopFirst, now, ids);
+        changes.push(Change::CreateTask(new));
+        decision.propose(unchanged(service), changes);
+    }
+    decision
+}
+
+/// Returns a node that an operation needs, and that is down or removed. After its final pass, a move no longer needs the source.
+fn lost_node(state: &State, operation: &Operation) -> Option<NodeId> {
+    let source = (operation.kind == OperationKind::Move && operation.phase < Phase::Switching)
+        .then_some(operation.source);
+    // A snapshot that has reached one holder can still reach the others.
+    let target =
+        (operation.kind.touches_volumes() && operation.phase != Phase::Storing).then_some(operation.target);
+    source.into_iter().chain(target).find(|&node| !is_ready(state, node))
+}
+
+/// Returns how long an operation may stay in its phase, and the error after that.
+fn time_limit(state: &State, operation: &Operation) -> Option<(Duration, BackupError)> {
+    let timed_out = || BackupError::TimedOut(hostname(state, operation.target));
+    match operation.phase {
+        Phase::Queued if awaits_retirement(state, operation) => Some((RENAME_TIMEOUT, timed_out())),
+        Phase::Switching => Some((RENAME_TIMEOUT, timed_out())),
+        Phase::Stopping if has_stopped(state, operation) => Some((FINAL_PASS_TIMEOUT, timed_out())),
+        Phase::Stopping => {
+            let tasks = held_tasks(state, operation).into_iter();
+            let grace = tasks
+                .map(|task| task.spec.task.container.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD))
+                .max()?;
+            Some((
+                grace.saturating_add(OLD_TASK_WAIT * 2),
+                BackupError::NotStopped(operation.volumes[0].name.clone()),
+            ))
+        }
+        Phase::Queued | Phase::Running | Phase::Storing | Phase::Finished => None,
+    }
+}

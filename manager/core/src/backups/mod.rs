@@ -1,0 +1,70 @@
+//! The rules of volume snapshots, restores and moves.
+//!
+//! The leader runs the steps of an [`Operation`] on nodes, and commits the transactions that these functions return. A transaction
+//! that is rejected as stale must be built again from the current state.
+//!
+//! | Module | Subject |
+//! | --- | --- |
+//! | `record` | the stored types |
+//! | `error` | why a request or a transition is rejected |
+//! | `policy` | setting policies, and the one in effect |
+//! | `mounts` | the tasks and slots that mount a copy |
+//! | `select` | finding the volumes and snapshots that a user may reach |
+//! | `plan` | validating and planning an operation |
+//! | `relocation` | which volumes change nodes together, and where to |
+//! | `schedule` | which snapshots and maintenance are due |
+//! | `repositories` | choosing holders and sources, and recording their contents |
+//! | `retention` | which snapshots expire |
+//! | `phases` | transitions, cancellation and failure |
+//! | `holds` | stopping tasks, and keeping their replacements pending |
+//! | `switch` | the switch to new data, and the retirement of old copies |
+//! | [`cluster_copy`] | when the cluster state is copied to the bucket |
+//! | [`recovery`] | restoring the whole cluster from the bucket |
+//! | `status` | lateness and the listing |
+
+pub mod cluster_copy;
+mod error;
+mod holds;
+mod mounts;
+mod phases;
+mod plan;
+mod policy;
+mod record;
+pub mod recovery;
+mod relocation;
+mod repositories;
+mod retention;
+mod runners;
+mod schedule;
+mod select;
+mod status;
+mod switch;
+#[cfg(test)]
+mod tests;
+
+pub use error::{BackupError, ErrorKind};
+pub use holds::{Busy, check_idle, has_stopped};
+pub(crate) use holds::{decide, pending_reason};
+pub use mounts::command_task;
+pub use phases::{abandon_operations, advance, cancel, finish, may_begin, record_discarded};
+pub use plan::{Planned, start};
+pub use policy::{declare_policies, policy_of, set_policy};
+pub use record::{
+    BackupChange, BackupSet, ClusterCopy, Location, Operation, OperationId, OperationKind, OperationVolume,
+    Phase, Retirement, SetId, Snapshot, StoredPolicy, VolumeBackups,
+};
+pub use repositories::{destinations, maintainable, sources, update_set};
+pub use retention::expired;
+pub use runners::runners;
+pub use schedule::{Due, check_part, next_due};
+pub(crate) use select::is_restorable;
+pub use select::{find_operation, find_snapshot};
+pub use status::{describe, list};
+pub use switch::{due_retirements, record_removed, record_renamed, replaced_name, switch};
+
+use crate::state::{Change, Transaction};
+
+/// Returns the transaction of some changes, which is empty without any.
+pub fn transaction(changes: Vec<BackupChange>) -> Transaction {
+    Transaction::of(if changes.is_empty() { Vec::new() } else { vec![Change::ChangeBackups(changes)] })
+}

@@ -1,0 +1,202 @@
+//! The transitions of an operation, its cancellation and its failure.
+//!
+//! Until the switch is committed, the bindings name the source, so a failure only has to end the hold.
+
+use super::{
+    BackupChange, BackupError, Operation, OperationId, OperationKind, Phase, Retirement, has_stopped,
+    holds::held_tasks, relocation, switch::retirement, transaction,
+};
+use crate::{
+    orchestrator::is_lost,
+    state::{State, Transaction},
+};
+use proto::model::{BackupMode, Timestamp};
+
+/// Errors quote the output of commands, and are replicated.
+const ERROR_CHARS_MAX: usize = 2000;
+
+pub(super) fn shortened(text: String) -> String {
+    text.chars().take(ERROR_CHARS_MAX).collect()
+}
+
+pub(super) fn find(state: &State, id: OperationId) -> Result<&Operation, BackupError> {
+    state.backups().operation(id).ok_or_else(|| BackupError::NoOperation(id.to_string()))
+}
+
+/// Returns whether a queued operation may run: no earlier one has its volumes, and no old copy is in the way on its target.
+pub fn may_begin(state: &State, operation: &Operation) -> bool {
+    let is_earlier =
+        |other: &Operation| other.sequence < operation.sequence && other.conflicts_with(operation);
+    !state.backups().active().any(is_earlier) && !awaits_retirement(state, operation)
+}
+
+pub(super) fn awaits_retirement(state: &State, operation: &Operation) -> bool {
+    operation.kind.touches_volumes()
+        && operation
+            .volumes
+            .iter()
+            .any(|it| state.backups().is_retiring(operation.target_name(it), operation.target))
+}
+
+/// Moves an operation to its next phase. The transaction is empty if it is in that phase already.
+pub fn advance(
+    state: &State,
+    id: OperationId,
+    phase: Phase,
+    now: Timestamp,
+) -> Result<Transaction, BackupError> {
+    let operation = find(state, id)?;
+    let switches = operation.kind.switches();
+    let stops = switches || operation.kind == OperationKind::Snapshot { mode: BackupMode::Stop };
+    let is_next = match (operation.phase, phase) {
+        (from, to) if from == to => return Ok(Transaction::default()),
+        (Phase::Queued, Phase::Running) => may_begin(state, operation),
+        (Phase::Running, Phase::Stopping) => stops,
+        (Phase::Running, Phase::Storing) => operation.kind.touches_volumes() && !stops,
+        (Phase::Stopping, Phase::Storing) => !switches,
+        (Phase::Stopping, Phase::Switching) => switches,
+        _ => false,
+    };
+    if !is_next {
+        return Err(BackupError::WrongPhase);
+    }
+    if operation.phase == Phase::Stopping && !has_stopped(state, operation) {
+        return Err(BackupError::NotStopped(operation.volumes[0].name.clone()));
+    }
+    // Services and nodes may have changed during the copy.
+    if switches && phase >= Phase::Stopping {
+        relocation::check(state, operation, now)?;
+    }
+    // An interrupted job would run twice.
+    if phase == Phase::Stopping
+        && let Some(job) = held_tasks(state, operation)
+            .into_iter()
+            .find(|task| task.spec.mode.is_job() && !is_lost(state, task))
+    {
+        return Err(BackupError::JobRunning(job.spec.name.clone()));
+    }
+    let has_leftovers = operation.kind.touches_volumes();
+    Ok(transaction(vec![put(Operation { phase, phase_since: now, has_leftovers, ..operation.clone() })]))
+}
+
+/// Finishes an operation, unless it has finished. A restore or move succeeds only by its [switch](super::switch()).
+pub fn finish(
+    state: &State,
+    id: OperationId,
+    error: Option<String>,
+    notes: Vec<String>,
+    now: Timestamp,
+) -> Result<Transaction, BackupError> {
+    let operation = find(state, id)?;
+    if operation.is_finished() {
+        return Ok(Transaction::default());
+    }
+    if error.is_none() && operation.kind.switches() {
+        return Err(BackupError::WrongPhase);
+    }
+    let error = error.map(shortened);
+    let mut changes = record_outcome(state, operation, error.as_ref(), now);
+    changes.extend(end(operation, error, notes, now));
+    Ok(transaction(changes))
+}
+
+/// Makes an operation fail, without recording a problem of its volumes. The transaction is empty if it has finished.
+pub fn cancel(state: &State, id: OperationId, now: Timestamp) -> Result<Transaction, BackupError> {
+    let operation = find(state, id)?;
+    match operation.phase {
+        Phase::Finished => Ok(Transaction::default()),
+        Phase::Switching => Err(BackupError::Switching),
+        _ => Ok(transaction(end(operation, Some("the operation was canceled".to_owned()), Vec::new(), now))),
+    }
+}
+
+/// Fails all operations of a state that may be older than the nodes' disks, and keeps every retired copy from being removed.
+pub fn abandon_operations(state: &State, now: Timestamp) -> Transaction {
+    let error = || Some("the cluster was restored or re-created during the operation".to_owned());
+    let ended = state.backups().active().flat_map(|operation| end(operation, error(), Vec::new(), now));
+    let kept = state.backups().retirements.iter().map(|it| match it.renamed_at {
+        Some(_) => BackupChange::RemoveRetirement { node: it.node, keep_as: it.keep_as.clone() },
+        None => BackupChange::PutRetirement(Retirement { expires: false, ..it.clone() }),
+    });
+    transaction(ended.chain(kept).collect())
+}
+
+/// Records that a finished operation's staging directories and dumps are gone.
+pub fn record_discarded(state: &State, id: OperationId) -> Transaction {
+    let operation = state.backups().operation(id).filter(|it| it.is_finished() && it.has_leftovers);
+    transaction(Vec::from_iter(operation.map(|it| put(Operation { has_leftovers: false, ..it.clone() }))))
+}
+
+/// Returns the changes that finish an operation. A failed switch may have committed data, which no task may find on a new node.
+pub(super) fn end(
+    operation: &Operation,
+    error: Option<String>,
+    mut notes: Vec<String>,
+    now: Timestamp,
+) -> Vec<BackupChange> {
+    let mut changes = Vec::new();
+    let is_in_doubt =
+        error.is_some() && operation.phase == Phase::Switching && operation.new_name().is_none();
+    for volume in operation.volumes.iter().filter(|_| is_in_doubt) {
+        if operation.source == operation.target {
+            let replaced = super::replaced_name(operation, volume);
+            notes.push(format!(
+                "if volume {replaced} exists, it has the previous data, and {} was restored",
+                volume.name
+            ));
+        } else {
+            changes.push(BackupChange::PutRetirement(retirement(
+                operation,
+                volume,
+                operation.target,
+                "aborted",
+            )));
+        }
+    }
+    changes.push(put(Operation {
+        phase: Phase::Finished,
+        phase_since: now,
+        error,
+        notes,
+        ..operation.clone()
+    }));
+    changes
+}
+
+fn record_outcome(
+    state: &State,
+    operation: &Operation,
+    error: Option<&String>,
+    now: Timestamp,
+) -> Vec<BackupChange> {
+    let mut changes = Vec::new();
+    for volume in &operation.volumes {
+        let Some(mut set) = volume.set.and_then(|id| state.backups().set(id)).cloned() else { continue };
+        match operation.kind {
+            OperationKind::Snapshot { .. } => {
+                set.failures = if error.is_some() { set.failures.saturating_add(1) } else { 0 };
+                set.error = error.cloned();
+                if let Some(taken) = set.snapshots.iter_mut().find(|it| it.id == volume.snapshot) {
+                    taken.is_pinned |= !operation.is_scheduled;
+                }
+            }
+            OperationKind::Verify | OperationKind::Maintenance => {
+                set.maintenance_error = error.cloned();
+                if error.is_none() && set.damaged.is_empty() {
+                    set.verified_at = Some(now);
+                }
+            }
+            OperationKind::Remove { all: true, .. } if error.is_none() => {
+                changes.push(BackupChange::RemoveSet(set.id));
+                continue;
+            }
+            OperationKind::Remove { .. } | OperationKind::Restore { .. } | OperationKind::Move => continue,
+        }
+        changes.push(BackupChange::PutSet(Box::new(set)));
+    }
+    changes
+}
+
+fn put(operation: Operation) -> BackupChange {
+    BackupChange::PutOperation(Box::new(operation))
+}

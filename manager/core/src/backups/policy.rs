@@ -1,0 +1,212 @@
+//! Setting backup policies, and finding the one in effect.
+
+use super::{
+    BackupChange, BackupError, StoredPolicy,
+    mounts::{keeps_data, mounters},
+    plan::check_name,
+    select::{check_access, check_level, check_node},
+    transaction,
+};
+use crate::{
+    authz::mounting_stacks,
+    orchestrator::volume_binding::is_of_one_task,
+    state::{State, Transaction},
+    volumes::{Contents, Owner, Status, is_host_path, named_sources},
+};
+use proto::model::{
+    BackupPolicy, MountKind, NodeId, StackSpec, Template, Timestamp, User, UserRole, stack::stack_of,
+};
+use std::collections::BTreeMap;
+
+/// Returns the policy in effect for a node's copy. Its schedule may be `off`.
+pub fn policy_of<'a>(state: &'a State, name: &str, node: NodeId) -> Option<&'a BackupPolicy> {
+    stored_policy(state, name, node).map(|stored| &stored.policy)
+}
+
+/// Returns the policy of the volume's name, or else of the template that it is mounted by, or else the default.
+pub(super) fn stored_policy<'a>(state: &'a State, name: &str, node: NodeId) -> Option<&'a StoredPolicy> {
+    let backups = state.backups();
+    if is_host_path(name) || (backups.policies.is_empty() && backups.default_policy.is_none()) {
+        return None;
+    }
+    let copy = state
+        .volume(name, node)
+        .filter(|it| it.contents != Contents::External && it.status != Status::Abandoned)?;
+    let slots = mounters(state, name, node);
+    // A leftover beside the copy in use is not the volume's data.
+    if slots.is_empty()
+        && state.volumes_named(name).any(|it| it.node != node && !mounters(state, name, it.node).is_empty())
+    {
+        return None;
+    }
+    let applies = |stored: &&StoredPolicy| {
+        stored.stack.as_deref().is_none_or(|stack| {
+            matches!(&copy.owner, Owner::Stack(owner) if owner == stack)
+                || slots.iter().any(|it| stack_of(&it.spec.labels) == Some(stack))
+        })
+    };
+    let named = |key: &str| backups.policies.get(key).map(|stored| &**stored).filter(applies);
+    let templated = || slots.iter().find_map(|it| it.mounts_of(name).find_map(|(source, _)| named(source)));
+    named(name)
+        .or_else(templated)
+        .or_else(|| backups.default_policy.as_ref().filter(|_| keeps_data(&slots, name)))
+}
+
+/// Sets or removes the policy of a volume or, if `volume` is empty, the default. Also returns warnings.
+pub fn set_policy(
+    state: &State,
+    user: Option<&User>,
+    volume: &str,
+    policy: Option<BackupPolicy>,
+    now: Timestamp,
+) -> Result<(Transaction, Vec<String>), BackupError> {
+    check_level(state)?;
+    policy.iter().try_for_each(BackupPolicy::validate)?;
+    let mut warnings = Vec::from_iter(
+        policy.as_ref().filter(|it| it.cron.is_some()).and_then(|it| placement_warning(state, it)),
+    );
+    if volume.is_empty() {
+        if user.is_some_and(|user| user.level < UserRole::Admin || !user.stacks.is_empty()) {
+            return Err(BackupError::DefaultDenied);
+        }
+        if policy.as_ref().is_some_and(BackupPolicy::has_commands) {
+            return Err(BackupError::Invalid(
+                "the default backup policy cannot run commands: set them with `shoal volume update`",
+            ));
+        }
+        let known = state.backups().default_policy.as_ref();
+        let policy = policy.filter(|it| it.cron.is_some()).map(|it| stored(known, it, None, now));
+        return Ok((transaction(vec![BackupChange::SetPolicy { volume: None, policy }]), warnings));
+    }
+    check_name(volume)?;
+    check_access(state, user, volume)?;
+    let known = state.backups().policies.get(volume).map(|it| &**it);
+    if known.is_none()
+        && state.volumes_named(volume).next().is_none()
+        && mounting_stacks(state, volume).is_empty()
+    {
+        return Err(BackupError::NoVolume(volume.to_owned()));
+    }
+    policy.iter().try_for_each(|policy| check_copies(state, volume, policy))?;
+    // Until the volume has an owner, another stack may take its name, and would run the commands.
+    let has_owner = state.volumes_named(volume).any(|copy| matches!(copy.owner, Owner::Stack(_)));
+    let is_limited = user.is_some_and(|user| !user.stacks.is_empty());
+    if is_limited && !has_owner && policy.as_ref().is_some_and(BackupPolicy::has_commands) {
+        return Err(BackupError::Invalid(
+            "backup commands need a volume that your stack owns: start its service first, or use x-backup",
+        ));
+    }
+    if let Some(stack) = known.and_then(|known| known.stack.as_ref()) {
+        warnings.push(format!(
+            "stack {stack} sets x-backup on volume {volume}: its next deployment restores that policy"
+        ));
+    }
+    let policy = policy.map(|policy| stored(known, policy, None, now));
+    Ok((transaction(vec![BackupChange::SetPolicy { volume: Some(volume.to_owned()), policy }]), warnings))
+}
+
+/// Replaces the policies that a stack's Compose file declares. The transaction is empty if they are unchanged.
+pub fn declare_policies(
+    state: &State,
+    user: Option<&User>,
+    spec: &StackSpec,
+    policies: &BTreeMap<String, BackupPolicy>,
+    now: Timestamp,
+) -> Result<(Transaction, Vec<String>), BackupError> {
+    let (stack, stored_policies) = (spec.name.as_str(), &state.backups().policies);
+    let (mut changes, mut warnings) = (Vec::new(), Vec::new());
+    let mounts_of = |volume: &str| {
+        let sources = spec.services.iter().flat_map(|service| named_sources(&service.spec));
+        Vec::from_iter(sources.filter(|(source, _)| *source == volume).map(|(_, mount)| mount))
+    };
+    for (volume, policy) in policies {
+        check_level(state)?;
+        let known = stored_policies.get(volume).map(|it| &**it);
+        let declarer = known.and_then(|known| known.stack.as_deref());
+        if declarer == Some(stack) && known.is_some_and(|known| known.policy == *policy) {
+            continue;
+        }
+        let mounts = mounts_of(volume);
+        if mounts.is_empty() {
+            warnings.push(format!(
+                "x-backup of volume {volume} has no effect: no service of the stack mounts it"
+            ));
+            continue;
+        }
+        // A template applies only to the volumes that the stack's own mounts expand to, and those are authorized.
+        if is_host_path(volume) || !Template::is_in(volume) {
+            check_name(volume)?;
+            check_access(state, user, volume)?;
+        } else if is_of_one_task(volume) {
+            return Err(BackupError::Invalid(
+                "x-backup cannot cover a volume that is named after its task: use {{.Task.Slot}}",
+            ));
+        }
+        let is_external = mounts
+            .iter()
+            .any(|it| matches!(&it.kind, MountKind::Volume { options, .. } if options.is_elsewhere()));
+        if is_external && policy.cron.is_some() {
+            return Err(BackupError::External(volume.clone()));
+        }
+        if let Some(other) = declarer.filter(|other| *other != stack) {
+            return Err(BackupError::PolicyTaken { volume: volume.clone(), stack: other.to_owned() });
+        }
+        check_copies(state, volume, policy)?;
+        warnings.extend(
+            placement_warning(state, policy).filter(|it| policy.cron.is_some() && !warnings.contains(it)),
+        );
+        let policy = Some(stored(known, policy.clone(), Some(stack), now));
+        changes.push(BackupChange::SetPolicy { volume: Some(volume.clone()), policy });
+    }
+    for (volume, known) in stored_policies {
+        // A deployment of a part of the stack must not end the backups of the rest.
+        let is_omitted =
+            || mounts_of(volume).is_empty() && mounting_stacks(state, volume).contains(&Some(stack));
+        if known.stack.as_deref() == Some(stack) && !policies.contains_key(volume) && !is_omitted() {
+            changes.push(BackupChange::SetPolicy { volume: Some(volume.clone()), policy: None });
+            if known.policy.cron.is_some() {
+                warnings.push(format!(
+                    "this deployment removes the backup policy of volume {volume}, and keeps its snapshots: to keep \
+                     the policy, deploy with its x-backup key"
+                ));
+            }
+        }
+    }
+    Ok((transaction(changes), warnings))
+}
+
+fn stored(
+    known: Option<&StoredPolicy>,
+    policy: BackupPolicy,
+    stack: Option<&str>,
+    now: Timestamp,
+) -> Box<StoredPolicy> {
+    let since = known.filter(|known| known.policy.cron == policy.cron).map_or(now, |known| known.since);
+    Box::new(StoredPolicy { policy, stack: stack.map(str::to_owned), since })
+}
+
+/// Rejects a schedule that cannot run on a volume's copies. A node that is down may return.
+fn check_copies(state: &State, volume: &str, policy: &BackupPolicy) -> Result<(), BackupError> {
+    for copy in
+        state.volumes_named(volume).filter(|copy| policy.cron.is_some() && copy.status != Status::Abandoned)
+    {
+        if copy.contents == Contents::External {
+            return Err(BackupError::External(volume.to_owned()));
+        }
+        if let Err(error @ BackupError::OldNode(_)) = check_node(state, copy.node) {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+/// Returns a warning if a policy's snapshots would have fewer copies than the user expects.
+pub(super) fn placement_warning(state: &State, policy: &BackupPolicy) -> Option<String> {
+    let others = state.nodes().filter(|node| check_node(state, node.id).is_ok()).count().saturating_sub(1);
+    if state.backups().writable_bucket().is_none() && (others == 0 || policy.copies == Some(0)) {
+        let remedy = "keep copies on other nodes, or set a bucket with `shoal swarm backup target set`";
+        return Some(format!("snapshots stay on the volume's own node, and are lost with it: {remedy}"));
+    }
+    let copies = policy.copies.filter(|&copies| copies as usize > others)?;
+    Some(format!("the number of other ready nodes ({others}) is below copies={copies}"))
+}

@@ -1,0 +1,294 @@
+//! A restore of the whole cluster from the bucket: the state that it starts with, and the automatic restore of its volumes.
+
+use super::{
+    BackupChange, BackupError, BackupSet, ClusterCopy, Location, Operation, SetId, select::copy_of, start,
+    transaction, update_set,
+};
+use crate::{
+    cluster::membership,
+    orchestrator::placement,
+    state::{Change, Refusal, State, Transaction},
+    updater::preflight::TrialIds,
+    volumes::{Contents, Status, VolumeChange, VolumeRecord, claims, describe, users},
+};
+use proto::{
+    model::{BackupMode, BackupTarget, IdSource, Timestamp},
+    wire::{
+        GetRecoveryResponse, ResticSnapshot, StartVolumeOperationRequest,
+        start_volume_operation_request as request,
+    },
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+/// How long after a failure the restore of a volume is retried.
+const RETRY_DELAY: Duration = Duration::from_secs(300);
+
+/// How a state from the bucket is restored.
+pub struct Recovery {
+    /// The bucket, with the credentials that the user gave.
+    pub target: BackupTarget,
+    /// When the state was copied.
+    pub copied_at: Timestamp,
+    /// The snapshots that the bucket has now, which can be newer than the state.
+    pub listings: BTreeMap<SetId, Vec<ResticSnapshot>>,
+    /// Whether the nodes are removed, and their volumes restored.
+    pub nodes_lost: bool,
+    /// Whether tasks and restores wait for the user.
+    pub hold: bool,
+}
+
+/// Puts a state in standby. This precedes the start of its manager, which therefore never has the addresses of removed nodes.
+/// Returns warnings.
+pub fn prepare(state: &mut State, recovery: &Recovery, now: Timestamp) -> Result<Vec<String>, Refusal> {
+    state.apply(&transaction(vec![
+        BackupChange::SetTarget { target: Some(recovery.target.clone()), at: now },
+        BackupChange::SetClusterCopy(ClusterCopy { at: Some(recovery.copied_at), error: None }),
+        BackupChange::SetStandby(true),
+        BackupChange::HoldServices(recovery.hold),
+    ]))?;
+    for (&id, listing) in &recovery.listings {
+        state.apply(&update_set(state, id, |set| set.reconcile(Location::Bucket, listing)))?;
+    }
+    if !recovery.nodes_lost {
+        return Ok(Vec::new());
+    }
+    let (before, mut warnings) = (state.clone(), Vec::new());
+    for set in before.backups().sets.values().filter(|set| newest_in_bucket(set).is_some()) {
+        let Some(copy) = current_copy(&before, set) else { continue };
+        match await_restore(&before, set, copy) {
+            Some(awaited) => _ = state.apply(&awaited)?,
+            None => warnings.push(format!(
+                "volume {0} was on several nodes, and no replica is bound to the copy of node {1}; to restore that \
+                 copy: shoal volume restore --from {1} --node NODE {0}",
+                set.name, set.hostname
+            )),
+        }
+    }
+    for node in before.nodes() {
+        for removal in membership::removal(state, node, now) {
+            state.apply(&removal)?;
+        }
+    }
+    Ok(warnings)
+}
+
+/// Returns the record of a set's volume, unless it was removed or given up.
+fn current_copy<'a>(state: &'a State, set: &BackupSet) -> Option<&'a VolumeRecord> {
+    copy_of(state, set).filter(|copy| copy.node == set.node)
+}
+
+/// Marks a set for the automatic restore, unless it is one of several with its name and no slot is bound to it.
+fn await_restore(state: &State, set: &BackupSet, copy: &VolumeRecord) -> Option<Transaction> {
+    let mut awaited = transaction(vec![BackupChange::AwaitRestore { set: set.id, is_awaited: true }]);
+    if state.bound_to(&set.name, set.node).next().is_none() {
+        let has_volume = |other: &&BackupSet| current_copy(state, other).is_some();
+        if state.backups().sets_named(&set.name).filter(has_volume).count() > 1 {
+            return None;
+        }
+        // Without a binding, only the record of an import outlives its node.
+        let kept = VolumeRecord { status: Status::Imported, ..copy.clone() };
+        awaited.changes.push(Change::ChangeVolumes(vec![VolumeChange::Put(kept)]));
+    }
+    Some(awaited)
+}
+
+/// Returns the ID of the newest snapshot of a volume's files in the bucket.
+fn newest_in_bucket(set: &BackupSet) -> Option<&str> {
+    let mut of_files = set.snapshots.iter().filter(|snapshot| snapshot.mode != BackupMode::Dump);
+    of_files
+        .find(|snapshot| snapshot.locations.contains(&Location::Bucket))
+        .map(|snapshot| snapshot.id.as_str())
+}
+
+/// Returns the next step of the automatic restore. One operation runs at a time, so that each is placed with the last in view.
+pub fn next(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> Option<Transaction> {
+    let backups = state.backups();
+    if let Some(&set) = backups.awaiting_restore.iter().find(|&&id| awaited(state, id).is_none()) {
+        return Some(transaction(vec![BackupChange::AwaitRestore { set, is_awaited: false }]));
+    }
+    if backups.holds_services || backups.active().any(|operation| operation.kind.switches()) {
+        return None;
+    }
+    all_awaited(state)
+        .filter(|set| last_attempt(state, set).is_none_or(|last| now.since(last.phase_since) >= RETRY_DELAY))
+        .find_map(|set| plan(state, set, now, ids).ok())
+}
+
+fn all_awaited(state: &State) -> impl Iterator<Item = &BackupSet> {
+    state.backups().awaiting_restore.iter().filter_map(move |&id| awaited(state, id))
+}
+
+/// Returns a set, unless the user has since given up its volume, supplied another copy or removed the bucket.
+fn awaited(state: &State, id: SetId) -> Option<&BackupSet> {
+    let set = state.backups().set(id)?;
+    newest_in_bucket(set)?;
+    let copy = current_copy(state, set)?;
+    let is_supplied =
+        state.volumes_named(&set.name).any(|it| it.status == Status::Imported && !it.is_lost(state));
+    (copy.is_lost(state) && !is_supplied).then_some(set)
+}
+
+/// Returns the last restore of a set since the cluster was restored.
+fn last_attempt<'a>(state: &'a State, set: &BackupSet) -> Option<&'a Operation> {
+    let restored_at = state.cluster()?.generation.since;
+    let operations = state.backups().operations.values().map(|operation| &**operation);
+    operations
+        .filter(|it| it.kind.switches() && it.new_name().is_none() && Some(it.started_at) >= restored_at)
+        .filter(|it| it.volumes.iter().any(|volume| volume.set == Some(set.id)))
+        .max_by_key(|it| it.sequence)
+}
+
+fn plan(
+    state: &State,
+    set: &BackupSet,
+    now: Timestamp,
+    ids: &mut dyn IdSource,
+) -> Result<Transaction, BackupError> {
+    let snapshot = newest_in_bucket(set).unwrap_or_default().to_owned();
+    let restore = StartVolumeOperationRequest {
+        volume: set.name.clone(),
+        node: set.node.to_string(),
+        kind: Some(request::Kind::Restore(request::Restore { snapshot, ..Default::default() })),
+    };
+    Ok(start(state, None, &restore, now, ids)?.transaction)
+}
+
+/// Reports what is still being restored, what needs the user, and which services can run.
+pub fn report(state: &State, now: Timestamp) -> GetRecoveryResponse {
+    // Until its agent registers, a node has no feature level, platform or resources.
+    let is_starting = state.managers().all(|node| !state.probes_paths(node.id));
+    let mut report = GetRecoveryResponse { is_starting, ..Default::default() };
+    for set in all_awaited(state).filter(|_| !state.backups().holds_services) {
+        let name = &set.name;
+        match last_attempt(state, set) {
+            Some(Operation { error: Some(error), .. }) => {
+                report.failures.push(format!("volume {name}: {error}"))
+            }
+            Some(last) if !last.is_finished() => report.restoring.push(name.clone()),
+            _ => match plan(state, set, now, &mut TrialIds::default()) {
+                Ok(_) => report.restoring.push(name.clone()),
+                Err(error) => report.warnings.push(format!("volume {name} is not restored yet: {error}")),
+            },
+        }
+    }
+    let mut without_data = BTreeSet::new();
+    for copy in state.volumes().filter(|copy| copy.is_lost(state)) {
+        without_data.extend(users(state, copy));
+        if !all_awaited(state).any(|set| set.name == copy.name && set.node == copy.node) {
+            report.warnings.push(format!(
+                "{} of node {} {}, and the bucket has no snapshot of its files: supply a copy, or start without it \
+                 with `shoal service leave-data SERVICE`",
+                describe(&copy.name),
+                copy.hostname,
+                if copy.contents == Contents::Empty { "was last seen empty" } else { "is lost" },
+            ));
+        }
+    }
+    let mut services: Vec<_> = state.services().filter(|service| !service.removing).collect();
+    // Other services may fail until the databases run.
+    services.sort_by_key(|service| claims(&service.spec).next().is_none());
+    for service in services {
+        let (name, constraints) = (&service.spec.name, &service.spec.task.constraints);
+        if state.nodes().all(|node| placement::first_unmet(node, constraints).is_some()) {
+            let constraints: Vec<_> = constraints.iter().map(ToString::to_string).collect();
+            report.warnings.push(format!(
+                "no node meets the constraints of service {name} ({}): add or label a node, or run `shoal service \
+                 update --constraint-rm CONSTRAINT {name}`",
+                constraints.join(", ")
+            ));
+        } else if !(state.backups().holds_services
+            || service.spec.mode.is_job()
+            || without_data.contains(name))
+        {
+            report.service_ids.push(service.id.to_string());
+        }
+    }
+    report
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::{
+        backups::finish,
+        requests::data,
+        testing::{ServiceBuilder, TestHarness, node, service},
+    };
+    use proto::model::ServiceId;
+
+    pub(in crate::backups) fn target() -> BackupTarget {
+        BackupTarget {
+            url: "s3:https://s3.example.com/backups".into(),
+            access_key: "id".into(),
+            secret_key: "secret".into(),
+            region: String::new(),
+            ca_pem: String::new(),
+        }
+    }
+
+    /// Restores a service with the volume `db` on node 2, from a state that predates its snapshots.
+    fn recovered(service: ServiceBuilder, hold: bool) -> (TestHarness, ServiceId) {
+        let mut harness = TestHarness::new();
+        let old = harness.add(node(1).manager());
+        let service = harness.create(service.volume("db"));
+        harness.settle();
+        let id = SetId::from_bits(1);
+        let set = BackupSet::new(id, harness.state.volume("db", old).unwrap(), harness.now);
+        harness.apply(&transaction(vec![BackupChange::PutSet(Box::new(set))]));
+        let snapshot = |n: i64| ResticSnapshot { id: format!("s{n}"), created_at: n, ..Default::default() };
+        let listings = BTreeMap::from([(id, vec![snapshot(1), snapshot(2)])]);
+        let recovery =
+            Recovery { target: target(), listings, nodes_lost: true, hold, copied_at: harness.now };
+        prepare(&mut harness.state, &recovery, harness.now).unwrap();
+        assert_eq!(harness.state.nodes().count(), 0);
+        harness.add(node(2).manager());
+        harness.settle();
+        (harness, service)
+    }
+
+    fn step(harness: &mut TestHarness) -> bool {
+        let step = next(&harness.state, harness.now, &mut TrialIds::default());
+        step.inspect(|step| harness.apply(step)).is_some()
+    }
+
+    #[test]
+    fn no_task_starts_before_the_newest_snapshot_is_restored_and_a_failure_is_retried() {
+        for builder in [service("db"), service("db").global()] {
+            let (mut harness, db) = recovered(builder, true);
+            assert!(!step(&mut harness));
+            harness.apply(&transaction(vec![BackupChange::HoldServices(false)]));
+            harness.settle();
+            assert!(!harness.states(db).contains(&proto::model::TaskState::Running));
+            assert_eq!([step(&mut harness), step(&mut harness)], [true, false]);
+            let operation = harness.state.backups().active().next().unwrap().clone();
+            assert_eq!(operation.volumes[0].snapshot, "s2");
+
+            let error = Some("disk full".to_owned());
+            harness.apply(&finish(&harness.state, operation.id, error, Vec::new(), harness.now).unwrap());
+            assert_eq!(report(&harness.state, harness.now).failures, ["volume db: disk full"]);
+            assert!(!step(&mut harness));
+            assert!(next(&harness.state, harness.now + RETRY_DELAY, &mut TrialIds::default()).is_some());
+        }
+    }
+
+    #[test]
+    fn a_volume_waits_for_a_node_that_meets_the_constraints() {
+        let (mut harness, db) = recovered(service("db").constraint("node.hostname==node-1"), false);
+        let found = report(&harness.state, harness.now);
+        assert_eq!((found.restoring.len(), found.warnings.len(), found.service_ids.len()), (0, 2, 0));
+        assert!(!step(&mut harness));
+        harness.update(db, |spec| spec.task.constraints.clear());
+        assert!(step(&mut harness));
+    }
+
+    #[test]
+    fn a_volume_that_the_user_gives_up_is_no_longer_awaited() {
+        let (mut harness, db) = recovered(service("db"), true);
+        harness.apply(&data::leave(&harness.state, &harness.service(db), None).unwrap());
+        assert!(step(&mut harness));
+        assert!(harness.state.backups().awaiting_restore.is_empty());
+    }
+}

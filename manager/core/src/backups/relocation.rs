@@ -1,0 +1,211 @@
+//! Which volumes change nodes together, and which node can take them and their services.
+
+use super::{
+    BackupError, Operation,
+    mounts::{Mounter, mounters},
+    select::{check_node, hostname},
+    switch::volume_changes,
+};
+use crate::{
+    liveness::{Contact, Liveness},
+    orchestrator::{
+        new_task, placement,
+        slots::is_live,
+        takes_tasks,
+        volume_binding::{kept, kept_volumes},
+    },
+    scheduler, stacks,
+    state::{Change, NewTask, State, Transaction},
+    updater::preflight::TrialIds,
+    volumes::{Contents, Owner, VolumeRecord, claims, is_host_path, mounted_name, stand_ins},
+};
+use proto::model::{DesiredState, NodeId, ServiceId, SlotKey, TaskState, TaskStatus, Timestamp};
+use std::{collections::BTreeSet, sync::Arc};
+
+/// How many nodes are tried for an operation without a target. Each trial runs the scheduler.
+const TRIALS_MAX: usize = 32;
+
+/// Returns a volume, followed by those that are mounted together with it on a node, transitively.
+pub(super) fn group(state: &State, name: &str, node: NodeId) -> Vec<String> {
+    let (mut names, mut queue) = (vec![name.to_owned()], mounters(state, name, node));
+    while let Some(mounter) = queue.pop() {
+        for other in kept_volumes(&mounter.spec.task).map(|source| mounter.expand(source)) {
+            if names.contains(&other)
+                || state.volume(&other, node).is_some_and(|it| it.contents == Contents::External)
+            {
+                continue;
+            }
+            let more = mounters(state, &other, node);
+            if !more.is_empty() {
+                queue.extend(more);
+                names.push(other);
+            }
+        }
+    }
+    names
+}
+
+/// Sets an operation's target: the given one, or else the least busy node that passes [`check`].
+pub(super) fn place(
+    state: &State,
+    mut operation: Operation,
+    target: Option<NodeId>,
+    now: Timestamp,
+) -> Result<Operation, BackupError> {
+    let mut first_error = None;
+    for node in target.map_or_else(|| candidates(state, &operation), |node| vec![node]) {
+        operation.target = node;
+        match check(state, &operation, now) {
+            Ok(()) => return Ok(operation),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    Err(first_error.unwrap_or_else(|| BackupError::NoTarget(operation.volumes[0].name.clone())))
+}
+
+fn candidates(state: &State, operation: &Operation) -> Vec<NodeId> {
+    let slots = moved_slots(state, operation);
+    let mut nodes =
+        Vec::from_iter(state.nodes().filter(|node| node.id != operation.source && takes_tasks(node)));
+    nodes.sort_by_cached_key(|node| {
+        let is_excluded =
+            slots.iter().any(|it| placement::first_unmet(node, &it.spec.task.constraints).is_some());
+        let arriving =
+            state.backups().active().filter(|it| it.kind.switches() && it.target == node.id).count();
+        (is_excluded, arriving + state.tasks_on(node.id).filter(|task| is_live(task)).count())
+    });
+    nodes.iter().take(TRIALS_MAX).map(|node| node.id).collect()
+}
+
+fn moved_slots<'a>(state: &'a State, operation: &Operation) -> Vec<Mounter<'a>> {
+    operation.volumes.iter().flat_map(|it| mounters(state, &it.name, operation.source)).collect()
+}
+
+/// Checks that the target of a restore or move can take the volumes, and run their services.
+pub(super) fn check(state: &State, operation: &Operation, now: Timestamp) -> Result<(), BackupError> {
+    let (source, target) = (operation.source, operation.target);
+    check_node(state, target)?;
+    if let Some(name) = operation.new_name() {
+        let is_taken =
+            state.volumes_named(name).next().is_some() || state.backups().sets_named(name).next().is_some();
+        return if is_taken { Err(BackupError::NameTaken(name.to_owned())) } else { Ok(()) };
+    }
+    for volume in &operation.volumes {
+        for copy in [source, target].into_iter().filter_map(|node| state.volume(&volume.name, node)) {
+            if copy.contents == Contents::External {
+                return Err(BackupError::External(volume.name.clone()));
+            }
+            let is_foreign = copy.owner != Owner::None && copy.owner != volume.owner;
+            if is_foreign || (copy.node != source && !mounters(state, &volume.name, target).is_empty()) {
+                return Err(BackupError::Occupied {
+                    volume: volume.name.clone(),
+                    node: copy.hostname.clone(),
+                });
+            }
+        }
+    }
+    if source == target {
+        return Ok(());
+    }
+    for volume in &operation.volumes {
+        let name = &volume.name;
+        if let Some(other) = group(state, name, source)
+            .into_iter()
+            .find(|other| operation.names().all(|it| it != other.as_str()))
+        {
+            return Err(BackupError::Apart { volume: name.clone(), other });
+        }
+        mounters(state, name, source)
+            .into_iter()
+            .try_for_each(|mounter| check_slot(mounter, name, target))?;
+    }
+    try_scheduling(state, operation, now)
+}
+
+/// Checks what ties a slot to its node, even if it has no task now.
+fn check_slot(mounter: Mounter<'_>, name: &str, target: NodeId) -> Result<(), BackupError> {
+    let Mounter { state, spec, slot, node: source } = mounter;
+    let (service, node) = (spec.name.clone(), hostname(state, target));
+    let follows = mounter
+        .mounts_of(name)
+        .all(|(it, mount)| kept(mount).is_some() && mounted_name(it, &spec.name, slot).is_some());
+    if !follows || matches!(slot, SlotKey::Node(_)) {
+        return Err(BackupError::PerNode { volume: name.to_owned(), service });
+    }
+    if let Some(unmet) = state.node(target).and_then(|it| placement::first_unmet(it, &spec.task.constraints))
+    {
+        return Err(BackupError::Unfit {
+            service,
+            node,
+            why: format!("it does not meet the constraint {unmet}"),
+        });
+    }
+    for claim in claims(spec).filter(|claim| is_host_path(claim.source)) {
+        let Some(path) = mounted_name(claim.source, &spec.name, slot) else { continue };
+        let has_files = |copy: &VolumeRecord| copy.contents != Contents::Empty;
+        let is_missing = if state.homes_of(spec, slot).any(|home| home == (claim.source, source)) {
+            !stand_ins(state, spec, &path, source).contains(&target)
+        } else {
+            state.volumes_named(&path).any(has_files) && !state.volume(&path, target).is_some_and(has_files)
+        };
+        if is_missing {
+            return Err(BackupError::HostPath { service, path, node });
+        }
+    }
+    Ok(())
+}
+
+/// Schedules the replacements of all affected tasks on a copy of the state in which the switch has happened.
+fn try_scheduling(state: &State, operation: &Operation, now: Timestamp) -> Result<(), BackupError> {
+    let waiting = stacks::waiting(state);
+    let slots: BTreeSet<(ServiceId, SlotKey)> = moved_slots(state, operation)
+        .iter()
+        .filter_map(|it| Some((state.service_named(&it.spec.name)?.id, it.slot)))
+        .collect();
+    let mut switched = vec![Change::ChangeVolumes(volume_changes(state, operation))];
+    let (mut ids, mut replacements) = (TrialIds::default(), Vec::<NewTask>::new());
+    for (id, slot) in slots {
+        let Some(service) = state.service(id).filter(|_| !waiting.contains_key(&id)) else { continue };
+        if !service.spec.mode.is_job() && state.tasks_in(id, slot).any(|task| is_live(task)) {
+            replacements.push(new_task(service, slot, DesiredState::Running, now, &mut ids));
+        }
+        for task in state.tasks_in(id, slot) {
+            let status = TaskStatus { state: TaskState::Shutdown, ..TaskStatus::new(now) };
+            switched.push(Change::SetDesired { task: task.id, desired: DesiredState::Shutdown });
+            switched.push(Change::ReportStatus { task: task.id, status });
+        }
+    }
+    let contacts = state.nodes().map(|node| (node.id, Contact { connected: true, ..Contact::default() }));
+    let liveness = Liveness { contacts: Arc::new(contacts.collect()), ..Liveness::default() };
+    for own in replacements.chunk_by(|one, next| one.service == next.service) {
+        let Some(service) = state.service(own[0].service) else { continue };
+        let unfit = |why: String| BackupError::Unfit {
+            service: service.spec.name.clone(),
+            node: hostname(state, operation.target),
+            why,
+        };
+        // The other services' replacements compete for the same node.
+        let others = replacements.iter().filter(|new| new.service != service.id).flat_map(|new| {
+            [
+                Change::CreateTask(new.clone()),
+                Change::SetPending { task: new.id, message: String::new(), at: now },
+            ]
+        });
+        let mut scratch = state.without_backups();
+        scratch
+            .apply(&Transaction::of(switched.iter().cloned().chain(others).collect()))
+            .map_err(|error| unfit(error.to_string()))?;
+        let created = own.iter().cloned().map(Change::CreateTask).collect();
+        let outcomes = scheduler::try_replacements(&scratch, service, created, now, &liveness);
+        if outcomes.values().any(|outcome| *outcome != Ok(operation.target)) {
+            // The trial's own explanation suggests leaving the data.
+            let fits = scheduler::fits(&scratch, service, &liveness, now).map_err(unfit)?;
+            let fit = fits.iter().find(|fit| fit.node == operation.target && !fit.reasons.is_empty());
+            return Err(unfit(fit.map_or_else(
+                || "the tasks that share its volumes do not all fit there".to_owned(),
+                |fit| fit.reasons.join("; "),
+            )));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,50 @@
+//! Which snapshots expire.
+//!
+//! Within a policy's `keep`, a repository retains the newest snapshot of each hour for a day, of each day for a year, and of each
+//! week after that. The newest three never expire.
+
+use super::{BackupSet, Location, Snapshot, destinations, policy_of, repositories::is_reachable};
+use crate::state::State;
+use proto::model::{BackupMode, Timestamp};
+use std::{collections::BTreeSet, time::Duration};
+
+pub(super) const HOUR: Duration = Duration::from_secs(3600);
+pub(super) const DAY: Duration = HOUR.saturating_mul(24);
+const ALWAYS_KEPT: usize = 3;
+
+/// Returns the IDs of the snapshots to remove from one repository. Nothing expires without a schedule, or in a damaged repository.
+pub fn expired(state: &State, set: &BackupSet, location: Location, now: Timestamp) -> Vec<String> {
+    let policy =
+        policy_of(state, &set.name, set.node).filter(|it| it.cron.is_some() && !set.is_damaged(location));
+    let Some(policy) = policy else { return Vec::new() };
+    // A snapshot from the future is kept, but displaces no other.
+    let past = || set.snapshots.iter().filter(|it| it.created_at <= now);
+    // A destination keeps its own newest, however far it lags. A former one may rely on the others.
+    let is_destination = destinations(state, set).contains(&location);
+    let counts = |&it: &Location| {
+        it == location || (!is_destination && !set.is_damaged(it) && is_reachable(state, it))
+    };
+    let good = || past().filter(|it| it.locations.iter().any(counts));
+    let newest = good().take(ALWAYS_KEPT).chain(good().find(|it| it.mode != BackupMode::Dump));
+    let mut protected: BTreeSet<&str> = newest.map(|it| it.id.as_str()).collect();
+    protected.extend(state.backups().active().flat_map(|it| &it.volumes).map(|it| it.snapshot.as_str()));
+    let (mut periods, mut ids) = (BTreeSet::new(), Vec::new());
+    for snapshot in past().filter(|it| it.locations.contains(&location)) {
+        let is_retained = (periods.insert(period(snapshot, now)) || snapshot.is_pinned)
+            && now.since(snapshot.created_at) <= policy.keep;
+        if !is_retained && !protected.contains(snapshot.id.as_str()) {
+            ids.push(snapshot.id.clone());
+        }
+    }
+    ids
+}
+
+/// Returns the length and the number of the period that a snapshot may represent.
+fn period(snapshot: &Snapshot, now: Timestamp) -> (Duration, u64) {
+    let length = match now.since(snapshot.created_at) {
+        age if age <= DAY => HOUR,
+        age if age <= DAY * 365 => DAY,
+        _ => DAY * 7,
+    };
+    (length, snapshot.created_at.since(Timestamp::default()).as_secs() / length.as_secs())
+}

@@ -1,0 +1,128 @@
+//! Which snapshots and maintenance are due.
+
+use super::{
+    BackupSet, Operation, expired, maintainable,
+    mounts::mounters,
+    plan::{Planner, captured_with},
+    policy_of,
+    retention::{DAY, HOUR},
+    select::{check_node, set_of},
+};
+use crate::{
+    state::{State, Transaction},
+    volumes::{Status, VolumeRecord},
+};
+use proto::model::{BackupMode, BackupPolicy, IdSource, Timestamp};
+use std::time::Duration;
+
+/// Scheduled operations that run at once. The leader's node runs restic for most of them.
+const RUNNING_MAX: usize = 4;
+const RUNNING_PER_NODE_MAX: usize = 2;
+/// The delay before a failed snapshot is retried. It doubles with each failure, up to the next scheduled time.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+/// How many expired snapshots a repository collects before maintenance runs early.
+const EXPIRED_MAX: usize = 48;
+/// Daily maintenance reads all data in this many days.
+const CHECK_PARTS: u32 = 7;
+
+/// What the schedule needs next.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Due {
+    /// This transaction starts an operation.
+    Now(Transaction),
+    /// Nothing until then, unless the state changes.
+    At(Timestamp),
+    /// Nothing until the state changes.
+    Never,
+}
+
+enum Work<'a> {
+    Snapshot(&'a VolumeRecord, BackupMode),
+    Maintenance(&'a BackupSet),
+}
+
+/// Returns the most overdue operation that can start. Times that were missed lead to a single run.
+pub fn next_due(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> Due {
+    let backups = state.backups();
+    let running = Vec::from_iter(backups.active().filter(|it| it.is_scheduled));
+    if backups.is_standby || running.len() >= RUNNING_MAX {
+        return Due::Never;
+    }
+    let is_idle = |name: &str| backups.active().all(|it| it.names().all(|busy| busy != name));
+    let mut all = Vec::new();
+    for copy in state.volumes() {
+        if let Some(policy) = policy_of(state, &copy.name, copy.node)
+            && let Some(at) = snapshot_due(state, copy, policy, now)
+        {
+            all.push((at, Work::Snapshot(copy, policy.mode)));
+        }
+    }
+    all.extend(
+        backups
+            .sets
+            .values()
+            .filter_map(|set| Some((maintenance_due(state, set, now)?, Work::Maintenance(set)))),
+    );
+    all.sort_by_key(|(at, _)| *at);
+    let next = all.into_iter().find(|(_, work)| match *work {
+        Work::Snapshot(copy, mode) => {
+            running.iter().filter(|it| it.source == copy.node).count() < RUNNING_PER_NODE_MAX
+                && captured_with(state, copy, mode).iter().all(|it| is_idle(&it.name))
+        }
+        Work::Maintenance(set) => is_idle(&set.name),
+    });
+    let mut planner = Planner::new(state, None, now, ids);
+    let operation = match next {
+        None => return Due::Never,
+        Some((at, _)) if at > now => return Due::At(at),
+        Some((_, Work::Snapshot(copy, mode))) => planner.snapshot(copy, mode),
+        Some((_, Work::Maintenance(set))) => planner.maintenance(set),
+    };
+    Due::Now(planner.finish(Operation { is_scheduled: true, ..operation }).transaction)
+}
+
+fn snapshot_due(
+    state: &State,
+    copy: &VolumeRecord,
+    policy: &BackupPolicy,
+    now: Timestamp,
+) -> Option<Timestamp> {
+    let awaits_first_task = copy.status == Status::Unused
+        && !(copy.is_observed && mounters(state, &copy.name, copy.node).is_empty());
+    if policy.cron.is_none()
+        || awaits_first_task
+        || check_node(state, copy.node).is_err()
+        || state.backups().is_retiring(&copy.name, copy.node)
+    {
+        return None;
+    }
+    let set = set_of(state, copy);
+    // A time in the future was written by a clock that was ahead.
+    let Some(last) = set.and_then(|set| set.attempted_at).filter(|&at| at <= now + RETRY_DELAY) else {
+        return Some(Timestamp::default());
+    };
+    // Retrying in mode `stop` would interrupt the service outside its schedule.
+    let retries = set.and_then(|set| set.failures.checked_sub(1)).filter(|_| policy.mode != BackupMode::Stop);
+    let retry = retries.map(|retries| last + RETRY_DELAY.saturating_mul(2u32.saturating_pow(retries)));
+    policy.next(last).into_iter().chain(retry).min()
+}
+
+fn maintenance_due(state: &State, set: &BackupSet, now: Timestamp) -> Option<Timestamp> {
+    let most_expired =
+        maintainable(state, set).into_iter().map(|it| expired(state, set, it, now).len()).max()?;
+    let interval = match most_expired {
+        _ if set.maintenance_error.is_some() => HOUR,
+        0 => DAY,
+        EXPIRED_MAX.. => RETRY_DELAY,
+        _ => policy_of(state, &set.name, set.node)
+            .map_or(DAY, |policy| policy.keep.clamp(Duration::from_secs(1), DAY)),
+    };
+    let last = set.maintained_at.unwrap_or(set.created_at);
+    Some(if last > now + DAY { now } else { last + interval })
+}
+
+/// Returns the part of the data, from 1, that today's maintenance reads, and the number of parts.
+pub fn check_part(now: Timestamp) -> (u32, u32) {
+    let day = now.since(Timestamp::default()).as_secs() / DAY.as_secs();
+    (1 + (day % u64::from(CHECK_PARTS)) as u32, CHECK_PARTS)
+}

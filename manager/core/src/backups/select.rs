@@ -1,0 +1,193 @@
+//! Finds the volumes, snapshots and operations that a request names, among those that its user may reach.
+
+use super::{BackupError, BackupSet, Operation, Snapshot, mounts::mounters, sources};
+use crate::{
+    authz::is_own_volume,
+    requests::find,
+    state::State,
+    volumes::{Contents, Owner, Status, VolumeRecord},
+};
+use proto::{
+    model::{BackupMode, NodeId, NodeState, User},
+    wire,
+};
+
+pub(super) fn check_level(state: &State) -> Result<(), BackupError> {
+    if state.records_volumes() { Ok(()) } else { Err(BackupError::Unsupported) }
+}
+
+/// Checks that a node can run steps.
+pub(super) fn check_node(state: &State, node: NodeId) -> Result<(), BackupError> {
+    if !is_ready(state, node) {
+        return Err(BackupError::NodeDown(hostname(state, node)));
+    }
+    if state.probes_paths(node) { Ok(()) } else { Err(BackupError::OldNode(hostname(state, node))) }
+}
+
+pub(super) fn is_ready(state: &State, node: NodeId) -> bool {
+    state.node(node).is_some_and(|node| node.status.state == NodeState::Ready)
+}
+
+/// Returns the hostname of a node, which may have been removed, or else its ID.
+pub(super) fn hostname(state: &State, node: NodeId) -> String {
+    let current = state.node(node).and_then(|node| node.description.as_ref()).map(|it| &it.hostname);
+    let recorded = || state.volumes().find(|copy| copy.node == node).map(|copy| &copy.hostname);
+    current.or_else(recorded).filter(|name| !name.is_empty()).cloned().unwrap_or_else(|| node.to_string())
+}
+
+pub(super) fn check_access(state: &State, user: Option<&User>, volume: &str) -> Result<(), BackupError> {
+    if user.is_none_or(|user| is_own_volume(user, state, volume)) {
+        Ok(())
+    } else {
+        Err(BackupError::Denied(volume.to_owned()))
+    }
+}
+
+/// Returns whether a user may reach an owner's snapshots. The name is not enough, since it may have passed to another stack.
+pub(super) fn owns(user: Option<&User>, owner: &Owner) -> bool {
+    user.is_none_or(|user| {
+        user.stacks.is_empty() || matches!(owner, Owner::Stack(stack) if user.has_stack(stack))
+    })
+}
+
+/// Returns the copy that a set backs up. If the one on its node is gone, that is the only successor without a set of its own.
+pub(super) fn copy_of<'a>(state: &'a State, set: &BackupSet) -> Option<&'a VolumeRecord> {
+    let mut copies: Vec<&VolumeRecord> = state
+        .volumes_named(&set.name)
+        .filter(|copy| copy.owner == set.owner && copy.status != Status::Abandoned)
+        .collect();
+    if let Some(own) = copies.iter().copied().find(|copy| copy.node == set.node) {
+        return Some(own);
+    }
+    copies.retain(|copy| {
+        copy.status != Status::Unused && state.backups().sets_named(&set.name).all(|it| it.node != copy.node)
+    });
+    copies.pop().filter(|_| copies.is_empty())
+}
+
+/// Returns the set that receives a copy's snapshots.
+pub(super) fn set_of<'a>(state: &'a State, copy: &VolumeRecord) -> Option<&'a BackupSet> {
+    let sets = state.backups().sets_named(&copy.name);
+    sets.filter(|set| copy_of(state, set).is_some_and(|it| it.node == copy.node))
+        .max_by_key(|set| set.attempted_at)
+}
+
+/// Returns whether a node's copy has a snapshot of its files.
+pub(crate) fn is_restorable(state: &State, name: &str, node: NodeId) -> bool {
+    let set = state.volume(name, node).and_then(|copy| set_of(state, copy));
+    set.is_some_and(|set| set.snapshots.iter().any(|it| it.mode != BackupMode::Dump && set.is_good(it)))
+}
+
+/// Returns whether `wanted` is empty, or names a node that may have been removed.
+fn is_named(state: &State, wanted: &str, node: NodeId, hostname: &str) -> bool {
+    wanted.is_empty()
+        || wanted == hostname
+        || wanted.parse::<NodeId>() == Ok(node)
+        || find::node(state, wanted).is_ok_and(|it| it.id == node)
+}
+
+/// Finds a volume's copy. Without a node, one that is in use wins over leftovers.
+pub(super) fn find_copy<'a>(
+    state: &'a State,
+    name: &str,
+    node: &str,
+) -> Result<&'a VolumeRecord, BackupError> {
+    let mut copies =
+        Vec::from_iter(state.volumes_named(name).filter(|it| is_named(state, node, it.node, &it.hostname)));
+    let rank = |copy: &VolumeRecord| {
+        (!mounters(state, name, copy.node).is_empty(), copy.status != Status::Abandoned)
+    };
+    let best = copies.iter().map(|copy| rank(copy)).max();
+    copies.retain(|copy| Some(rank(copy)) == best);
+    match copies[..] {
+        [] if node.is_empty() => Err(BackupError::NoVolume(name.to_owned())),
+        [] => Err(BackupError::NoVolume(format!("{name} on node {node}"))),
+        [copy] if copy.contents == Contents::External => Err(BackupError::External(name.to_owned())),
+        [copy] if copy.status == Status::Abandoned => {
+            Err(BackupError::Abandoned { volume: name.to_owned(), node: copy.hostname.clone() })
+        }
+        [copy] => Ok(copy),
+        _ => Err(ambiguous(name, copies.iter().map(|copy| copy.hostname.as_str()).collect())),
+    }
+}
+
+/// Finds the set of a volume that has a snapshot with a prefix, or if none has, any set of the volume.
+pub(super) fn find_set<'a>(
+    state: &'a State,
+    user: Option<&User>,
+    name: &str,
+    node: &str,
+    prefix: &str,
+) -> Result<&'a BackupSet, BackupError> {
+    let is_there = |set: &BackupSet| {
+        is_named(state, node, set.node, &set.hostname)
+            || copy_of(state, set).is_some_and(|it| is_named(state, node, it.node, &it.hostname))
+    };
+    let mut sets = Vec::from_iter(
+        state.backups().sets_named(name).filter(|set| owns(user, &set.owner) && is_there(set)),
+    );
+    let has_it = |set: &&BackupSet| set.snapshots.iter().any(|it| it.id.starts_with(prefix));
+    if sets.iter().any(has_it) {
+        sets.retain(has_it);
+    }
+    let Some(newest) = sets.iter().copied().max_by_key(|set| set.attempted_at) else {
+        check_access(state, user, name)?;
+        return Err(BackupError::NoSnapshots(if node.is_empty() {
+            name.to_owned()
+        } else {
+            format!("{name} on node {node}")
+        }));
+    };
+    if sets.iter().any(|set| set.node != newest.node && (node.is_empty() || set.hostname != newest.hostname))
+    {
+        return Err(ambiguous(name, sets.iter().map(|set| set.hostname.as_str()).collect()));
+    }
+    Ok(newest)
+}
+
+fn ambiguous(name: &str, mut nodes: Vec<&str>) -> BackupError {
+    nodes.sort_unstable();
+    BackupError::AmbiguousVolume { volume: name.to_owned(), nodes: nodes.join(", ") }
+}
+
+/// Finds a snapshot by a prefix of its ID.
+pub(super) fn by_prefix<'a>(set: &'a BackupSet, prefix: &str) -> Result<&'a Snapshot, BackupError> {
+    let mut found = set.snapshots.iter().filter(|it| !prefix.is_empty() && it.id.starts_with(prefix));
+    match (found.next(), found.next()) {
+        (Some(snapshot), None) => Ok(snapshot),
+        (Some(_), Some(_)) => Err(BackupError::AmbiguousSnapshot(prefix.to_owned())),
+        (None, _) => Err(BackupError::NoSnapshot { volume: set.name.clone(), id: prefix.to_owned() }),
+    }
+}
+
+/// Finds a snapshot that can be read. The default is the newest: an older one is never chosen unasked.
+pub fn find_snapshot<'a>(
+    state: &'a State,
+    user: Option<&User>,
+    selector: &wire::VolumeSnapshotSelector,
+) -> Result<(&'a BackupSet, &'a Snapshot), BackupError> {
+    super::plan::check_name(&selector.volume)?;
+    let set = find_set(state, user, &selector.volume, &selector.node, &selector.snapshot)?;
+    let snapshot = match selector.snapshot.as_str() {
+        "" => set.snapshots.first().ok_or_else(|| BackupError::NoSnapshots(set.name.clone()))?,
+        prefix => by_prefix(set, prefix)?,
+    };
+    if sources(state, set, snapshot, set.node).is_empty() {
+        return Err(BackupError::Unreachable { volume: set.name.clone(), id: snapshot.id.clone() });
+    }
+    Ok((set, snapshot))
+}
+
+/// Finds a running or recent operation.
+pub fn find_operation<'a>(
+    state: &'a State,
+    user: Option<&User>,
+    id: &str,
+) -> Result<&'a Operation, BackupError> {
+    let operation = id.parse().ok().and_then(|id| state.backups().operation(id));
+    operation.filter(|it| may_see(user, it)).ok_or_else(|| BackupError::NoOperation(id.to_owned()))
+}
+
+pub(super) fn may_see(user: Option<&User>, operation: &Operation) -> bool {
+    operation.volumes.iter().all(|volume| owns(user, &volume.owner))
+}

@@ -1,0 +1,215 @@
+//! The listing of volumes with their backups, and which of those are late.
+
+use super::{
+    BackupSet, Location, Operation, Phase, Snapshot, StoredPolicy, destinations,
+    mounts::{keeps_data, mounters, service_names},
+    policy::stored_policy,
+    repositories::describe_location,
+    select::{check_node, hostname, is_ready, may_see, owns, set_of},
+};
+use crate::{
+    state::State,
+    volumes::{Contents, Owner, Status, VolumeRecord, is_host_path, users},
+};
+use proto::{
+    model::{BackupMode, Timestamp, User},
+    wire,
+};
+use std::collections::BTreeSet;
+
+/// Lists the volumes and operations that a user may see.
+pub fn list(
+    state: &State,
+    user: Option<&User>,
+    request: &wire::ListVolumeBackupsRequest,
+    now: Timestamp,
+) -> wire::ListVolumeBackupsResponse {
+    let backups = state.backups();
+    let is_wanted = |name: &str| request.volume.is_empty() || request.volume == name;
+    let (mut volumes, mut listed, mut writable_binds) = (Vec::new(), BTreeSet::new(), 0);
+    let local = state
+        .volumes()
+        .filter(|copy| copy.contents != Contents::External && copy.status != Status::Abandoned);
+    for copy in local.filter(|copy| is_wanted(&copy.name) && owns(user, &copy.owner)) {
+        let has_data = copy.contents == Contents::Data;
+        if is_host_path(&copy.name) {
+            writable_binds +=
+                u32::from(has_data && copy.status == Status::Used && !users(state, copy).is_empty());
+            continue;
+        }
+        let set = set_of(state, copy);
+        listed.extend(set.map(|set| set.id));
+        let status = of_copy(state, copy, set, request.all_snapshots, now);
+        if has_data || set.is_some() || status.policy.is_some() || !status.services.is_empty() {
+            volumes.push(status);
+        }
+    }
+    let removed = backups
+        .sets
+        .values()
+        .filter(|set| !listed.contains(&set.id) && is_wanted(&set.name) && owns(user, &set.owner));
+    volumes.extend(removed.map(|set| of_set(state, set, request.all_snapshots, false)));
+    volumes.sort_by(|one, other| (&one.name, &one.hostname).cmp(&(&other.name, &other.hostname)));
+    let mut operations = Vec::from_iter(
+        backups.operations.values().filter(|it| may_see(user, it) && it.names().any(is_wanted)),
+    );
+    operations.sort_by_key(|it| it.sequence);
+    wire::ListVolumeBackupsResponse {
+        volumes,
+        default_policy: backups.default_policy.as_ref().map(|it| (&it.policy).into()),
+        target_url: backups.target.as_ref().map(|it| it.url.clone()).unwrap_or_default(),
+        is_standby: backups.is_standby,
+        writable_binds,
+        cluster_backup_at: backups.cluster_copy.at.map(|at| at.0),
+        cluster_backup_error: backups
+            .cluster_copy
+            .error
+            .clone()
+            .filter(|_| owns(user, &Owner::None))
+            .unwrap_or_default(),
+        operations: operations.into_iter().map(|it| describe(state, it)).collect(),
+        now: now.0,
+    }
+}
+
+fn of_copy(
+    state: &State,
+    copy: &VolumeRecord,
+    set: Option<&BackupSet>,
+    all: bool,
+    now: Timestamp,
+) -> wire::VolumeBackupStatus {
+    let slots = mounters(state, &copy.name, copy.node);
+    let policy = stored_policy(state, &copy.name, copy.node);
+    let is_scheduled = policy.is_some_and(|it| it.policy.cron.is_some());
+    let mut status = set.map(|set| of_set(state, set, all, is_scheduled)).unwrap_or_default();
+    if is_scheduled && let Err(error @ super::BackupError::OldNode(_)) = check_node(state, copy.node) {
+        status.error = error.to_string();
+    }
+    wire::VolumeBackupStatus {
+        name: copy.name.clone(),
+        node_id: copy.node.to_string(),
+        hostname: copy.hostname.clone(),
+        stack: stack_name(&copy.owner),
+        services: service_names(&slots),
+        policy: policy.map(|it| (&it.policy).into()),
+        is_late: policy.is_some_and(|policy| is_late(state, copy, set, policy, now)),
+        is_unprotected: policy.is_none() && keeps_data(&slots, &copy.name),
+        is_unreachable: !is_ready(state, copy.node),
+        is_removed: false,
+        ..status
+    }
+}
+
+/// Returns the status of a set, as if its volume were removed. Without a schedule, nothing would clear a snapshot's error.
+fn of_set(state: &State, set: &BackupSet, all: bool, is_scheduled: bool) -> wire::VolumeBackupStatus {
+    let shown =
+        set.snapshots.iter().filter(|it| all || set.is_good(it)).take(if all { usize::MAX } else { 1 });
+    let damage = set
+        .damaged
+        .first()
+        .map(|(location, cause)| format!("{} is damaged: {cause}", describe_location(state, *location)));
+    let errors =
+        [set.error.clone().filter(|_| is_scheduled), damage.or_else(|| set.maintenance_error.clone())];
+    wire::VolumeBackupStatus {
+        name: set.name.clone(),
+        node_id: set.node.to_string(),
+        hostname: set.hostname.clone(),
+        stack: stack_name(&set.owner),
+        repository: if set.repositories.is_empty() { String::new() } else { set.repository() },
+        snapshots: shown.map(|it| of_snapshot(state, it)).collect(),
+        is_removed: true,
+        error: Vec::from_iter(errors.into_iter().flatten()).join("; "),
+        verified_at: set.verified_at.map(|at| at.0),
+        size_bytes: set
+            .snapshots
+            .iter()
+            .filter(|it| it.mode != BackupMode::Dump)
+            .map(|it| it.size_bytes)
+            .find(|&size| size > 0),
+        ..Default::default()
+    }
+}
+
+fn of_snapshot(state: &State, snapshot: &Snapshot) -> wire::VolumeSnapshot {
+    let holder = |location: &Location| match *location {
+        Location::Node(node) => Some(hostname(state, node)),
+        Location::Bucket => None,
+    };
+    let mut holders = Vec::from_iter(snapshot.locations.iter().filter_map(holder));
+    holders.sort();
+    wire::VolumeSnapshot {
+        id: snapshot.id.clone(),
+        created_at: snapshot.created_at.0,
+        mode: wire::BackupMode::from(snapshot.mode).into(),
+        size_bytes: snapshot.size_bytes,
+        added_bytes: snapshot.added_bytes,
+        pause_ms: snapshot.pause_ms,
+        holders,
+        is_in_bucket: snapshot.locations.contains(&Location::Bucket),
+    }
+}
+
+fn stack_name(owner: &Owner) -> String {
+    match owner {
+        Owner::Stack(stack) => stack.clone(),
+        Owner::None | Owner::Ambiguous => String::new(),
+    }
+}
+
+/// Returns whether the holders or the bucket have gone without a snapshot for two intervals.
+fn is_late(
+    state: &State,
+    copy: &VolumeRecord,
+    set: Option<&BackupSet>,
+    stored: &StoredPolicy,
+    now: Timestamp,
+) -> bool {
+    let backups = state.backups();
+    let deadline = |since: Timestamp| {
+        let first = stored.policy.next(since)?;
+        let second = stored.policy.next(first)?;
+        // Intervals may differ in length, as on weekdays only, so two scheduled times must have passed as well.
+        Some(second.max(since + second.since(first) * 2))
+    };
+    let is_overdue = |since: Timestamp| {
+        !backups.is_standby && deadline(since.max(stored.since)).is_some_and(|at| at < now)
+    };
+    // On a working node, the first snapshot is about to start.
+    let Some(set) = set else { return check_node(state, copy.node).is_err() && is_overdue(stored.since) };
+    destinations(state, set).into_iter().any(|destination| {
+        let is_bucket = destination == Location::Bucket;
+        let counts = |&it: &Location| (it == Location::Bucket) == is_bucket && !set.is_damaged(it);
+        let newest = set.snapshots.iter().find(|it| it.locations.iter().any(counts));
+        // The bucket may have been the only destination until another node joined.
+        let newest = newest.or(set.snapshots.first().filter(|it| !is_bucket && set.is_good(it)));
+        let since = newest.map_or(set.created_at, |it| it.created_at);
+        is_overdue(if is_bucket { since.max(backups.target_since) } else { since })
+    })
+}
+
+/// Returns an operation's committed state. The leader adds the progress of the current step.
+pub fn describe(state: &State, operation: &Operation) -> wire::VolumeOperation {
+    let step = match operation.phase {
+        Phase::Queued => "queued",
+        Phase::Running => "running",
+        Phase::Stopping => "stopping tasks",
+        Phase::Switching => "switching",
+        Phase::Storing => "storing",
+        Phase::Finished => "finished",
+    };
+    wire::VolumeOperation {
+        id: operation.id.to_string(),
+        kind: operation.kind.name().to_owned(),
+        volumes: operation.volumes.iter().map(|it| operation.target_name(it).to_owned()).collect(),
+        hostname: hostname(state, operation.target),
+        step: step.to_owned(),
+        is_finished: operation.is_finished(),
+        error: operation.error.clone().unwrap_or_default(),
+        snapshot: operation.volumes.first().map(|it| it.snapshot.clone()).unwrap_or_default(),
+        services: operation.services.clone(),
+        notes: operation.notes.clone(),
+        started_at: operation.started_at.0,
+        ..Default::default()
+    }
+}

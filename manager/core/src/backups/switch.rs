@@ -1,0 +1,173 @@
+//! The switch to restored or moved data, and the retirement of the old copies.
+
+use super::{
+    BackupChange, BackupError, Operation, OperationId, OperationKind, OperationVolume, Phase, Retirement,
+    phases::{end, find},
+    retention::DAY,
+    select::{hostname, is_ready},
+    transaction,
+};
+use crate::{
+    state::{Change, Expect, ObjectId, State, Transaction},
+    volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord, check_removal},
+};
+use proto::model::{NodeId, Timestamp, volume_backup::kept_name};
+
+/// Returns the name of the volume that receives the data which a commit replaces; empty if there must be none.
+pub fn replaced_name(operation: &Operation, volume: &OperationVolume) -> String {
+    match operation.new_name() {
+        Some(_) => String::new(),
+        None => kept_name(&volume.name, "replaced", operation.started_at),
+    }
+}
+
+pub(super) fn retirement(
+    operation: &Operation,
+    volume: &OperationVolume,
+    node: NodeId,
+    label: &str,
+) -> Retirement {
+    Retirement {
+        name: volume.name.clone(),
+        node,
+        owner: volume.owner.clone(),
+        keep_as: kept_name(&volume.name, label, operation.started_at),
+        expires: false,
+        renamed_at: None,
+    }
+}
+
+/// Finishes an operation whose volumes are all committed on the target: rebinds their slots, and retires the source's copies.
+/// `kept` has those of the [replaced names](replaced_name) that exist.
+pub fn switch(
+    state: &State,
+    id: OperationId,
+    kept: &[String],
+    now: Timestamp,
+) -> Result<Transaction, BackupError> {
+    let operation = find(state, id)?;
+    let (source, target) = (operation.source, operation.target);
+    match operation.phase {
+        Phase::Switching => {}
+        Phase::Finished if operation.error.is_none() => return Ok(Transaction::default()),
+        _ => return Err(BackupError::WrongPhase),
+    }
+    if !is_ready(state, target) {
+        return Err(BackupError::NodeDown(hostname(state, target)));
+    }
+    let is_move = operation.kind == OperationKind::Move;
+    let (mut changes, mut records, mut notes) =
+        (Vec::new(), volume_changes(state, operation), operation.notes.clone());
+    for volume in operation.volumes.iter().filter(|_| operation.new_name().is_none()) {
+        let replaced = replaced_name(operation, volume);
+        if kept.contains(&replaced) {
+            records.extend(
+                record(state, &replaced, target, &volume.owner, Status::Unused).map(VolumeChange::Put),
+            );
+            notes.push(format!(
+                "the replaced data is in volume {replaced} on node {}",
+                hostname(state, target)
+            ));
+        }
+        if source != target && state.volume(&volume.name, source).is_some_and(|copy| !copy.is_lost(state)) {
+            let (label, period) = if is_move { ("moved", " for 24 hours") } else { ("diverged", "") };
+            let old = Retirement { expires: is_move, ..retirement(operation, volume, source, label) };
+            notes.push(format!(
+                "node {} keeps its copy as volume {}{period}",
+                hostname(state, source),
+                old.keep_as
+            ));
+            changes.push(BackupChange::PutRetirement(old));
+        }
+        if let Some(mut set) = volume.set.and_then(|id| state.backups().set(id)).cloned() {
+            (set.node, set.hostname) = (target, hostname(state, target));
+            if !is_move {
+                set.pin_newest();
+            }
+            changes.push(BackupChange::AwaitRestore { set: set.id, is_awaited: false });
+            changes.push(BackupChange::PutSet(Box::new(set)));
+        }
+    }
+    changes.extend(end(operation, None, notes, now));
+    // Bindings to a node that was just removed would lose the data.
+    let expect =
+        vec![Expect { object: ObjectId::Node(target), version: state.version_of(ObjectId::Node(target)) }];
+    Ok(Transaction { expect, changes: vec![Change::ChangeBackups(changes), Change::ChangeVolumes(records)] })
+}
+
+/// Returns the changes that make the target's copies the ones that tasks use.
+pub(super) fn volume_changes(state: &State, operation: &Operation) -> Vec<VolumeChange> {
+    let (from, to, mut changes) = (operation.source, operation.target, Vec::new());
+    for volume in &operation.volumes {
+        let name = operation.target_name(volume);
+        let is_declared_external = state.volumes_named(name).any(|copy| copy.is_declared_external);
+        // A used copy is required to exist, so no task starts on an empty one.
+        let new = record(state, name, to, &volume.owner, Status::Used);
+        changes.extend(new.map(|new| VolumeChange::Put(VolumeRecord { is_declared_external, ..new })));
+        if from != to && operation.new_name().is_none() {
+            changes.push(VolumeChange::Replace { name: name.to_owned(), from, to });
+        }
+    }
+    changes
+}
+
+/// Returns the record of a copy with data, which overrides a concurrent observation.
+fn record(state: &State, name: &str, node: NodeId, owner: &Owner, status: Status) -> Option<VolumeRecord> {
+    let new = VolumeRecord::new(name, state.node(node)?);
+    let known = state.volume(name, node).cloned().unwrap_or(new);
+    Some(VolumeRecord {
+        owner: owner.clone(),
+        status,
+        contents: Contents::Data,
+        is_observed: true,
+        version: u64::MAX,
+        ..known
+    })
+}
+
+/// Returns the old copies to rename now, and the renamed ones to remove.
+pub fn due_retirements(state: &State, now: Timestamp) -> Vec<&Retirement> {
+    let is_due = |old: &&Retirement| match old.renamed_at {
+        None => super::mounts::tasks_using(state, &old.name, old.node).is_empty(),
+        // While the volume's new node is down, the old copy may be all that is left.
+        Some(at) => {
+            now.since(at) >= DAY
+                && state
+                    .volumes_named(&old.name)
+                    .all(|copy| copy.status != Status::Used || is_ready(state, copy.node))
+                && check_removal(state, &old.keep_as, old.node, false).is_ok()
+        }
+    };
+    state.backups().retirements.iter().filter(|old| is_ready(state, old.node)).filter(is_due).collect()
+}
+
+/// Records that an old copy no longer has its name. `is_kept` is false if it did not exist.
+pub fn record_renamed(state: &State, old: &Retirement, is_kept: bool, now: Timestamp) -> Transaction {
+    if !state.backups().retirements.contains(old) {
+        return Transaction::default();
+    }
+    let mut renamed = transaction(vec![if is_kept && old.expires {
+        BackupChange::PutRetirement(Retirement { renamed_at: Some(now), ..old.clone() })
+    } else {
+        removal(old)
+    }]);
+    let kept = record(state, &old.keep_as, old.node, &old.owner, Status::Unused).filter(|_| is_kept);
+    let mut records = Vec::from_iter(kept.map(VolumeChange::Put));
+    // Removing a binding would let its slot start empty.
+    if state.bound_to(&old.name, old.node).next().is_none() {
+        records.push(VolumeChange::Remove { name: old.name.clone(), node: old.node, as_of: u64::MAX });
+    }
+    renamed.changes.push(Change::ChangeVolumes(records));
+    renamed
+}
+
+/// Records that a renamed copy was removed.
+pub fn record_removed(state: &State, old: &Retirement) -> Transaction {
+    let mut removed = transaction(vec![removal(old)]);
+    removed.changes.extend(crate::volumes::forget(state, &old.keep_as, old.node).changes);
+    removed
+}
+
+fn removal(old: &Retirement) -> BackupChange {
+    BackupChange::RemoveRetirement { node: old.node, keep_as: old.keep_as.clone() }
+}

@@ -1,0 +1,119 @@
+//! Policies, the schedule, holders, retention and status.
+
+use super::*;
+use crate::{
+    backups::retention::{DAY, HOUR},
+    testing::stack,
+};
+use proto::model::{BackupPolicy, Timestamp};
+use std::collections::BTreeMap;
+
+#[test]
+fn a_volumes_policy_overrides_its_templates_which_overrides_the_default() {
+    let template = "shop_data{{.Task.Slot}}";
+    let db = || service("shop_db").of_stack("shop").volume(template);
+    let (mut cluster, spec) = (Cluster::with(db()), stack("shop").service(db()).build());
+    let cron = |cluster: &Cluster| cluster.status().policy.unwrap().cron;
+    let declare = |cluster: &mut Cluster, policies: &BTreeMap<String, BackupPolicy>| {
+        let (declared, warnings) =
+            declare_policies(&cluster.harness.state, None, &spec, policies, cluster.harness.now).unwrap();
+        cluster.harness.apply(&declared);
+        (declared.changes.len(), warnings.len())
+    };
+    assert!(cluster.status().is_unprotected);
+    cluster.set_policy("", "@daily");
+    assert_eq!(cron(&cluster), "@daily");
+    let hourly = BTreeMap::from([(template.to_owned(), "@hourly".parse().unwrap())]);
+    assert_eq!([declare(&mut cluster, &hourly), declare(&mut cluster, &hourly)], [(1, 0), (0, 0)]);
+    assert_eq!(cron(&cluster), "@hourly");
+    cluster.set_policy("shop_data1", "off");
+    assert_eq!((cron(&cluster), cluster.start_due()), ("off".to_owned(), None));
+    assert_eq!(declare(&mut cluster, &BTreeMap::new()), (1, 1));
+    assert_eq!(Vec::from_iter(cluster.harness.state.backups().policies.keys()), ["shop_data1"]);
+}
+
+#[test]
+fn the_first_snapshot_is_immediate_a_failure_is_retried_and_two_missed_intervals_are_late() {
+    let mut cluster = Cluster::with(db());
+    cluster.set_policy(DATA, "@every 1h");
+    let first = cluster.start_due().unwrap();
+    cluster.finish(first, Some("disk full"));
+    assert_eq!((cluster.status().error, cluster.start_due()), ("disk full".to_owned(), None));
+    cluster.harness.now = cluster.harness.now + MINUTE;
+    let retry = cluster.start_due().unwrap();
+    cluster.store(retry);
+    assert_eq!((cluster.status().error, cluster.start_due()), (String::new(), None));
+    for is_late in [false, false, true] {
+        cluster.harness.now = cluster.harness.now + HOUR;
+        assert_eq!(cluster.status().is_late, is_late);
+    }
+    let (scheduled, requested) = (cluster.start_due().unwrap(), cluster.start(move_to("")).unwrap());
+    assert_eq!(cluster.advance(requested, Phase::Running), Err(BackupError::WrongPhase));
+    cluster.store(scheduled);
+    assert_eq!(cluster.advance(requested, Phase::Running), Ok(()));
+}
+
+#[test]
+fn holders_stay_when_nodes_join_and_a_damaged_one_is_replaced_and_reported() {
+    let mut cluster = Cluster::with(db());
+    cluster.take_snapshot();
+    let holders = destinations(&cluster.harness.state, &cluster.set());
+    (5..40).for_each(|number| _ = cluster.harness.add(node(number)));
+    assert_eq!(destinations(&cluster.harness.state, &cluster.set()), holders);
+    let damaged = update_set(&cluster.harness.state, cluster.set().id, |set| {
+        set.record_check(holders[0], Some("bad pack".into()))
+    });
+    cluster.harness.apply(&damaged);
+    let (state, set) = (&cluster.harness.state, cluster.set());
+    assert!(!destinations(state, &set).contains(&holders[0]));
+    assert_eq!(sources(state, &set, &set.snapshots[0], id(1)), [holders[1], holders[0]]);
+    assert!(cluster.status().error.ends_with("is damaged: bad pack"));
+}
+
+#[test]
+fn retention_thins_a_listing_and_keeps_the_last_three_however_old() {
+    let mut cluster = Cluster::with(db());
+    cluster.set_policy(DATA, "@hourly,keep=7d");
+    cluster.take_snapshot();
+    let (state, mut set, now) = (&cluster.harness.state, cluster.set(), Timestamp(0) + DAY * 100);
+    set.snapshots.clear();
+    // Each ID is the age in minutes.
+    let ages: [i64; 10] = [1, 2, 3, 4, 5, 70, 80, 3000, 3100, 20_000];
+    let listed = ages.map(|age| wire::ResticSnapshot {
+        id: age.to_string(),
+        created_at: now.0 - age * 60_000,
+        ..Default::default()
+    });
+    let holder = Location::Node(id(2));
+    set.reconcile(holder, &listed);
+    set.snapshots[4].is_pinned = true;
+    assert_eq!(expired(state, &set, holder, now), ["4", "80", "3100", "20000"]);
+    assert_eq!(expired(state, &set, holder, now + DAY * 30).len(), ages.len() - 3);
+
+    set.reconcile(Location::Node(id(3)), &listed);
+    set.reconcile(holder, &listed[9..]);
+    assert_eq!(expired(state, &set, holder, now), [""; 0], "a destination that lags keeps its last copy");
+    set.reconcile(Location::Node(id(3)), &[]);
+    assert_eq!(set.snapshots.len(), 1);
+}
+
+#[test]
+fn commands_run_only_in_the_stack_that_owns_the_volume() {
+    let mut cluster = Cluster::with(db());
+    cluster.harness.create(service("bank_db").of_stack("bank").volume(DATA));
+    cluster.harness.settle();
+    let task_of = |service: &str| {
+        let policy =
+            BackupPolicy { before: vec!["sync".into()], service: Some(service.into()), ..Default::default() };
+        command_task(&cluster.harness.state, DATA, id(1), &policy)
+    };
+    assert_eq!(task_of("db"), Ok(Some(cluster.harness.live(cluster.db)[0].id)));
+    assert_eq!(task_of("bank_db"), Err(BackupError::NoCommandTask(DATA.into())));
+}
+
+#[test]
+fn the_history_of_operations_is_bounded() {
+    let mut cluster = Cluster::with(db());
+    (0..40).for_each(|_| cluster.take_snapshot());
+    assert_eq!(cluster.harness.state.backups().operations.len(), 32);
+}

@@ -1,0 +1,118 @@
+//! The commands that a policy runs in a task: `before`, `after` and that of a dump.
+
+use super::{driver::Driver, of_backup};
+use manager_core::{backups, images::replication::is_up, state::State};
+use proto::{
+    model::{BackupMode, BackupPolicy, TaskId},
+    wire::volume_step::{Exec, Kind},
+};
+use std::time::Duration;
+use tokio::time::timeout;
+use tonic::Status;
+use tracing::warn;
+
+/// How long `after` waits for the replacement of a task that was stopped.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The `before` and `after` commands of one volume.
+#[derive(Clone)]
+pub(super) struct Hook {
+    volume: String,
+    policy: BackupPolicy,
+    /// Whether the snapshot replaces the task.
+    restarts: bool,
+}
+
+impl Driver<'_> {
+    /// Returns the policy of a volume, or the default values without one.
+    pub(super) fn policy(&self, volume: &str) -> BackupPolicy {
+        backups::policy_of(&self.state(), volume, self.operation.source).cloned().unwrap_or_default()
+    }
+
+    /// Returns the hooks of the volumes. Equal commands in the same task run once.
+    pub(super) fn hooks(&self, mode: BackupMode) -> Vec<Hook> {
+        let state = self.state();
+        let key = |hook: &Hook| {
+            (hook.policy.before.clone(), hook.policy.after.clone(), self.task(&state, hook).ok().flatten())
+        };
+        let restarts = mode == BackupMode::Stop && !self.operation.services.is_empty();
+        let mut hooks: Vec<Hook> = Vec::new();
+        for volume in self.names() {
+            let hook = Hook { policy: BackupPolicy { mode, ..self.policy(&volume) }, volume, restarts };
+            let is_empty = hook.policy.before.is_empty() && hook.policy.after.is_empty();
+            if !is_empty && hooks.iter().all(|other| key(other) != key(&hook)) {
+                hooks.push(hook);
+            }
+        }
+        hooks
+    }
+
+    fn task(&self, state: &State, hook: &Hook) -> Result<Option<TaskId>, Status> {
+        backups::command_task(state, &hook.volume, self.operation.source, &hook.policy).map_err(of_backup)
+    }
+
+    /// Runs the `before` commands, up to the first that fails.
+    pub(super) async fn run_before(&self, mode: BackupMode) -> Result<(), Status> {
+        for hook in self.hooks(mode) {
+            let Some(task) = self.task(&self.state(), &hook)? else { continue };
+            self.pending().hooks.push(hook.clone());
+            self.exec("before", &hook.volume, exec(task, &hook.policy.before)).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs the pending `after` commands in reverse order. A failure fails the operation, but the snapshot is still stored.
+    pub(super) async fn run_after(&self) {
+        loop {
+            // It stays pending while it runs, so that it is repeated after a cancellation.
+            let Some(hook) = self.pending().hooks.last().cloned() else { return };
+            if let Err(status) = self.after(&hook).await {
+                warn!(volume = %hook.volume, "the backup's `after` command failed");
+                self.pending().errors.push(status.message().to_owned());
+            }
+            self.pending().hooks.pop();
+        }
+    }
+
+    async fn after(&self, hook: &Hook) -> Result<(), Status> {
+        if hook.policy.after.is_empty() {
+            return Ok(());
+        }
+        let source = self.operation.source;
+        let is_decided =
+            |state: &State| !is_up(state, source) || matches!(self.task(state, hook), Ok(Some(_)));
+        if hook.restarts && timeout(RESTART_TIMEOUT, self.leader.wait_for(&is_decided)).await.is_err() {
+            return Err(Status::deadline_exceeded(format!(
+                "cannot run the `after` command of volume {}: its task has not restarted; see `shoal status`",
+                hook.volume
+            )));
+        }
+        let Some(task) = self.task(&self.state(), hook)? else { return Ok(()) };
+        self.exec("after", &hook.volume, exec(task, &hook.policy.after)).await
+    }
+
+    /// Writes a volume's dump on its node.
+    pub(super) async fn dump(&self, volume: &str) -> Result<(), Status> {
+        let policy = self.policy(volume);
+        let task = backups::command_task(&self.state(), volume, self.operation.source, &policy);
+        let task = task.map_err(of_backup)?.filter(|_| !policy.command.is_empty()).ok_or_else(|| {
+            Status::aborted(format!("the policy of volume {volume} has no dump command any more: try again"))
+        })?;
+        self.exec("dump", volume, Exec { dump_volume: volume.to_owned(), ..exec(task, &policy.command) })
+            .await
+    }
+
+    async fn exec(&self, purpose: &str, volume: &str, exec: Exec) -> Result<(), Status> {
+        if exec.command.is_empty() {
+            return Ok(());
+        }
+        let command = format!("the `{purpose}` command of volume {volume}");
+        self.show(format!("running {command}"));
+        let result = self.step(self.operation.source, Kind::Exec(exec)).await;
+        result.map(drop).map_err(|status| Status::aborted(format!("{command} failed: {}", status.message())))
+    }
+}
+
+fn exec(task: TaskId, command: &[String]) -> Exec {
+    Exec { task_id: task.to_string(), command: command.to_vec(), dump_volume: String::new() }
+}

@@ -1,0 +1,239 @@
+//! Takes a snapshot: captures the volumes, stores each in one repository, and copies it to the others.
+
+use super::{
+    checks,
+    driver::Driver,
+    millis,
+    repositories::describe,
+    steps::{hostname, repository_step},
+};
+use crate::{clock::Clock, recovery::backup::BackupKey};
+use futures::future::join_all;
+use manager_core::{
+    backups::{self, BackupSet, Location, OperationKind, OperationVolume, Phase, Snapshot},
+    cluster::backups::set_key,
+    images::access::is_manager,
+    state::{State, Transaction},
+};
+use proto::{
+    model::{BackupMode, NodeId},
+    wire::{
+        self, ResticSnapshot, VolumeStepResult,
+        repository_step::{Kind as Action, Replicate},
+        volume_step::{Backup, Capture, Discard, Kind, Pass},
+    },
+};
+use tonic::Status;
+use tracing::debug;
+
+/// A volume's snapshot that one repository has.
+struct Stored {
+    snapshot: Snapshot,
+    location: Location,
+    /// The destinations that have not been tried.
+    remaining: Vec<Location>,
+}
+
+impl Driver<'_> {
+    pub(super) async fn snapshot(&self, mode: BackupMode) -> Result<(), Status> {
+        let (source, phase) = (self.operation.source, self.operation.phase);
+        // These modes still read the volume, or have no task, when the capture ends.
+        let defers_after = matches!(mode, BackupMode::Live | BackupMode::Stop);
+        if phase == Phase::Running || phase > Phase::Running && defers_after {
+            // The previous leader may have run `before` without `after`.
+            self.pending().hooks = self.hooks(mode);
+        }
+        if phase == Phase::Running {
+            self.run_after().await;
+            // It may also have run neither, and then `after` can fail.
+            self.pending().errors.clear();
+        }
+        self.leader.commit(&|state| Ok(ensure_key(state, self.leader.clock))).await?;
+        let probed = self.probe_source().await?;
+        checks::restic(&hostname(&self.state(), source), &probed)?;
+
+        let captured = if phase < Phase::Storing { self.capture(mode).await } else { Ok(0) };
+        let created_at = if phase < Phase::Storing { Clock::wall() } else { self.operation.phase_since };
+        if !defers_after {
+            self.run_after().await;
+        }
+        let snapshot = Snapshot {
+            created_at,
+            mode,
+            pause_ms: captured?,
+            is_pinned: !self.operation.is_scheduled,
+            ..Snapshot::default()
+        };
+        self.advance(Phase::Storing).await?;
+        if mode == BackupMode::Stop {
+            self.run_after().await;
+        }
+        let mut stored = Vec::new();
+        for volume in &self.operation.volumes {
+            let (set, snapshot) =
+                (self.set(volume)?, Snapshot { id: volume.snapshot.clone(), ..snapshot.clone() });
+            if let Some(first) = self.store(&set, snapshot, &probed).await {
+                stored.push((set, first));
+            }
+        }
+        self.run_after().await;
+        for (set, first) in &stored {
+            self.distribute(set, first).await;
+        }
+        Ok(())
+    }
+
+    /// Runs `before`, and makes the copy that restic reads. Returns the pause in milliseconds.
+    async fn capture(&self, mode: BackupMode) -> Result<i64, Status> {
+        if self.operation.phase < Phase::Stopping {
+            self.run_before(mode).await?;
+        }
+        match mode {
+            BackupMode::Live => Ok(0),
+            BackupMode::Freeze => self.capture_pass(Pass::Frozen).await,
+            BackupMode::Stop => {
+                if self.operation.phase < Phase::Stopping {
+                    self.capture_pass(Pass::Live).await?;
+                }
+                self.stop_tasks().await?;
+                self.capture_pass(Pass::Stopped).await
+            }
+            BackupMode::Dump => {
+                for volume in &self.operation.volumes {
+                    self.dump(&volume.name).await?;
+                }
+                Ok(0)
+            }
+        }
+    }
+
+    async fn capture_pass(&self, pass: Pass) -> Result<i64, Status> {
+        let volumes = self.names();
+        self.show(format!("capturing {}", volumes.join(", ")));
+        let max_pause = volumes.iter().map(|volume| self.policy(volume).max_pause).min().unwrap_or_default();
+        let capture = Capture { volumes, pass: pass.into(), max_pause_ms: millis(max_pause) };
+        Ok(self.step(self.operation.source, Kind::Capture(capture)).await?.pause_ms)
+    }
+
+    /// Stores a snapshot in the first destination that works.
+    async fn store(&self, set: &BackupSet, snapshot: Snapshot, probed: &VolumeStepResult) -> Option<Stored> {
+        let mut remaining = backups::destinations(&self.state(), set);
+        if let Some(known) = set.snapshot(&snapshot.id)
+            && let Some(&location) = known.locations.first()
+        {
+            remaining.retain(|location| !known.locations.contains(location));
+            return Some(Stored { snapshot: known.clone(), location, remaining });
+        }
+        let mut candidates = remaining.clone();
+        // A snapshot may reuse a damaged pack, and could then not be copied to the others.
+        candidates.sort_by_key(|location| set.is_damaged(*location));
+        if candidates.contains(&Location::Bucket) && !is_manager(&self.state(), self.operation.source) {
+            // A worker has no credentials. If all holders fail, the bucket is reached through its own repository.
+            let own = Location::Node(self.operation.source);
+            candidates.retain(|location| ![Location::Bucket, own].contains(location));
+            candidates.push(own);
+        }
+        for location in candidates {
+            remaining.retain(|other| *other != location);
+            match self.back_up(set, location, snapshot.clone(), probed).await {
+                Ok(snapshot) => return Some(Stored { snapshot, location, remaining }),
+                Err(status) => self.pending().errors.push(self.failure("back up", set, location, &status)),
+            }
+        }
+        None
+    }
+
+    async fn back_up(
+        &self,
+        set: &BackupSet,
+        location: Location,
+        snapshot: Snapshot,
+        probed: &VolumeStepResult,
+    ) -> Result<Snapshot, Status> {
+        self.show(format!("storing {} {}", set.name, describe(&self.state(), location)));
+        let backup = Backup {
+            volume: set.name.clone(),
+            repository: Some(self.leader.repository(set, location)?),
+            snapshot: Some(ResticSnapshot {
+                id: snapshot.id.clone(),
+                created_at: snapshot.created_at.0,
+                mode: wire::BackupMode::from(snapshot.mode).into(),
+            }),
+        };
+        let result = self.step(self.operation.source, Kind::Backup(backup)).await?;
+        let snapshot =
+            Snapshot { size_bytes: result.size_bytes, added_bytes: result.added_bytes, ..snapshot };
+        let add = |set: &mut BackupSet| {
+            set.labels = checks::labels(probed, &set.name);
+            set.add_snapshot(snapshot.clone(), location);
+        };
+        self.record(set, location, &add).await?;
+        Ok(snapshot)
+    }
+
+    /// Copies a snapshot to its remaining destinations concurrently.
+    async fn distribute(&self, set: &BackupSet, first: &Stored) {
+        self.show(format!("replicating {}", set.name));
+        let mut copies = Vec::new();
+        for &to in &first.remaining {
+            // A holder never gets the password, and a worker never gets the bucket's credentials.
+            let uses_bucket = [first.location, to].contains(&Location::Bucket);
+            let node = if uses_bucket { self.leader.steps.me() } else { self.operation.source };
+            copies.push(self.replicate(node, set, vec![first.snapshot.clone()], first.location, to));
+        }
+        let results = join_all(copies).await;
+        for (result, &to) in results.into_iter().zip(&first.remaining) {
+            let Err(status) = result else { continue };
+            let (id, place) = (&first.snapshot.id, describe(&self.state(), first.location));
+            let failure = self.failure("back up", set, to, &status);
+            self.pending().errors.push(format!("{failure} (snapshot {id} is stored {place})"));
+        }
+    }
+
+    /// Makes `node` copy snapshots between two repositories, and records them.
+    pub(super) async fn replicate(
+        &self,
+        node: NodeId,
+        set: &BackupSet,
+        snapshots: Vec<Snapshot>,
+        from: Location,
+        to: Location,
+    ) -> Result<(), Status> {
+        let ids = snapshots.iter().map(|snapshot| snapshot.id.clone()).collect();
+        let replicate = Replicate { from: Some(self.leader.repository(set, from)?), snapshots: ids };
+        self.step(node, repository_step(self.leader.repository(set, to)?, Action::Replicate(replicate)))
+            .await?;
+        let add = |set: &mut BackupSet| {
+            for snapshot in &snapshots {
+                set.add_snapshot(snapshot.clone(), to);
+            }
+        };
+        self.record(set, to, &add).await
+    }
+
+    /// Frees the space of captures that no scheduled snapshot will reuse. Maintenance repeats it, after a failure or a policy change.
+    pub(super) async fn discard_unused_captures(&self) {
+        let is_unused = |volume: &&OperationVolume| {
+            let policy = self.policy(&volume.name);
+            policy.cron.is_none() || matches!(policy.mode, BackupMode::Live | BackupMode::Dump)
+        };
+        let captures: Vec<String> =
+            self.operation.volumes.iter().filter(is_unused).map(|volume| volume.name.clone()).collect();
+        if captures.is_empty()
+            || self.operation.kind.switches()
+            || self.operation.kind == OperationKind::Verify
+        {
+            return;
+        }
+        if let Err(status) = self.step(self.operation.source, Kind::Discard(Discard { captures })).await {
+            debug!(operation = %self.operation.id, error = status.message(), "captures not discarded");
+        }
+    }
+}
+
+/// Creates the backup key, if the cluster has none.
+fn ensure_key(state: &State, clock: Clock) -> Transaction {
+    let keyless = state.cluster().filter(|cluster| cluster.backups.key.is_empty());
+    let created = keyless.and_then(|_| set_key(state, clock.now(), BackupKey::new_secret()));
+    created.unwrap_or_default()
+}

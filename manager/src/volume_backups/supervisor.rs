@@ -1,0 +1,147 @@
+//! The leader's loops that start scheduled operations, and run a job for each piece of unfinished work.
+
+use super::{VolumeBackups, cleanup, driver};
+use crate::clock::{Clock, RandomIds};
+use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use manager_core::{
+    backups::{self, Due, Operation, OperationId, Phase, Retirement},
+    images::replication::is_up,
+    state::State,
+};
+use proto::{aligned_timer::nap, model::Timestamp};
+use std::time::Duration;
+use tokio::time::sleep;
+use tracing::{debug, warn};
+
+/// How many requested operations run at once. The schedule has its own limit.
+const REQUESTED_MAX: usize = 4;
+/// State changes come in bursts, and the schedule examines all volumes.
+const SCHEDULE_DELAY: Duration = Duration::from_secs(1);
+/// The longest wait for a time of day, since the clock may be set meanwhile.
+const TIMER_MAX: Duration = Duration::from_secs(60);
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(250);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Job {
+    Drive(OperationId),
+    Discard(OperationId),
+    Retire(Retirement),
+}
+
+/// Runs until it is dropped with the leadership, which cancels all steps.
+pub(crate) fn run(leader: &VolumeBackups) -> BoxFuture<'_, ()> {
+    Box::pin(async move {
+        tokio::join!(schedule(leader), supervise(leader));
+    })
+}
+
+async fn schedule(leader: &VolumeBackups) {
+    let mut states = leader.store.watch();
+    loop {
+        states.mark_unchanged();
+        let now = Clock::wall();
+        let due = backups::next_due(&leader.store.latest(), now, &mut RandomIds);
+        let wait = match due {
+            Due::Now(transaction) => {
+                if let Err(error) = leader.store.propose(transaction).await {
+                    debug!(%error, "scheduled volume operation not started");
+                    sleep(SCHEDULE_DELAY).await;
+                }
+                continue;
+            }
+            Due::At(at) => Some(at.since(now).min(TIMER_MAX)),
+            Due::Never => None,
+        };
+        tokio::select! {
+            // Both only prompt another pass.
+            changed = states.changed() => match changed {
+                Ok(()) => sleep(SCHEDULE_DELAY).await,
+                Err(_) => return,
+            },
+            () = sleep(wait.unwrap_or_default()), if wait.is_some() => {}
+        }
+    }
+}
+
+async fn supervise(leader: &VolumeBackups) {
+    let mut states = leader.store.watch();
+    let (mut running, mut futures) = (Vec::new(), FuturesUnordered::new());
+    loop {
+        states.mark_unchanged();
+        let has_retirements = {
+            let state = leader.store.latest();
+            for job in jobs(&state, Clock::wall()) {
+                if may_start(&state, &job, &running) {
+                    running.push(job.clone());
+                    futures.push(run_job(leader, job));
+                }
+            }
+            !state.backups().retirements.is_empty()
+        };
+        tokio::select! {
+            // The jobs stay in `futures`, and the other arms only prompt another pass.
+            Some(ended) = futures.next() => running.retain(|job| *job != ended),
+            changed = states.changed() => if changed.is_err() { return },
+            () = nap(TIMER_MAX), if has_retirements => {}
+        }
+    }
+}
+
+/// Returns the unfinished work. Operations that have begun come first, and then the oldest.
+fn jobs(state: &State, now: Timestamp) -> Vec<Job> {
+    let mut active: Vec<&Operation> = state.backups().active().collect();
+    active.sort_by_key(|operation| (operation.phase == Phase::Queued, operation.sequence));
+    let mut jobs: Vec<Job> = active.iter().map(|operation| Job::Drive(operation.id)).collect();
+    for operation in state.backups().operations.values() {
+        if operation.is_finished() && operation.has_leftovers && is_up(state, operation.target) {
+            jobs.push(Job::Discard(operation.id));
+        }
+    }
+    jobs.extend(backups::due_retirements(state, now).into_iter().cloned().map(Job::Retire));
+    jobs
+}
+
+fn may_start(state: &State, job: &Job, running: &[Job]) -> bool {
+    let operation_of = |job: &Job| match job {
+        Job::Drive(id) => state.backups().operation(*id),
+        Job::Discard(_) | Job::Retire(_) => None,
+    };
+    match (job, operation_of(job)) {
+        _ if running.contains(job) => false,
+        (Job::Discard(id), _) => !running.contains(&Job::Drive(*id)),
+        (_, Some(operation)) if operation.phase == Phase::Queued => {
+            let driven: Vec<&Operation> = running.iter().filter_map(operation_of).collect();
+            let requested = driven.iter().filter(|other| !other.is_scheduled).count();
+            // The driver of a finished operation may still be running its `after` commands.
+            backups::may_begin(state, operation)
+                && !driven.iter().any(|other| other.conflicts_with(operation))
+                && (operation.is_scheduled || requested < REQUESTED_MAX)
+        }
+        _ => true,
+    }
+}
+
+/// Retries a job until it succeeds or is no longer needed, and returns it.
+fn run_job(leader: &VolumeBackups, job: Job) -> BoxFuture<'_, Job> {
+    Box::pin(async move {
+        let mut delay = RETRY_DELAY_MIN;
+        while jobs(&leader.store.latest(), Clock::wall()).contains(&job) {
+            let result = match &job {
+                Job::Drive(id) => driver::drive(leader, *id).await,
+                Job::Discard(id) => cleanup::discard(leader, *id).await,
+                Job::Retire(retirement) => cleanup::retire(leader, retirement).await,
+            };
+            let Err(status) = result else { break };
+            // The first failures are expected: a node that returns must stop its old task before the volume is renamed.
+            if delay < RETRY_DELAY_MAX && delay * 2 >= RETRY_DELAY_MAX {
+                warn!(?job, error = status.message(), "volume job keeps failing; retrying");
+            } else {
+                debug!(?job, error = status.message(), "volume job failed; retrying");
+            }
+            sleep(delay).await;
+            delay = (delay * 2).min(RETRY_DELAY_MAX);
+        }
+        job
+    })
+}

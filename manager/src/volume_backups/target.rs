@@ -1,0 +1,100 @@
+//! The steps on the target that moves and restores share: checks, images, and the switch to the new data.
+
+use super::{checks, driver::Driver, of_backup, steps::hostname};
+use crate::clock::Clock;
+use manager_core::{
+    backups::{self, Phase},
+    images::ImageName,
+    requests::registry_login::login_of,
+    state::State,
+};
+use proto::wire::{
+    self, VolumeStepResult,
+    volume_step::{Commit, Kind, Pull},
+};
+use std::{collections::BTreeMap, time::Duration};
+use tokio::time::sleep;
+use tonic::{Code, Status};
+
+const COMMIT_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// How often a node may reject a commit, as it does while a stopped container still has the volume mounted.
+const COMMIT_REJECTIONS_MAX: u32 = 5;
+
+impl Driver<'_> {
+    /// Probes the target, which must be able to take volumes of `bytes` in total.
+    pub(super) async fn probe_target(&self, bytes: u64) -> Result<VolumeStepResult, Status> {
+        let operation = &self.operation;
+        let hostname = hostname(&self.state(), operation.target);
+        self.show(format!("checking node {hostname}"));
+        let names = operation.volumes.iter().map(|volume| operation.target_name(volume).to_owned()).collect();
+        let probed = self.leader.steps.probe(operation.target, names).await?;
+        if let Some(name) = operation.new_name().filter(|_| !probed.volumes.is_empty()) {
+            return Err(Status::already_exists(format!(
+                "volume {name} already exists on node {hostname}: choose another name"
+            )));
+        }
+        checks::only_tasks(&hostname, &probed)?;
+        // A resumed operation has already used some of the space.
+        if operation.phase == Phase::Queued {
+            checks::space(&hostname, &probed, bytes)?;
+        }
+        Ok(probed)
+    }
+
+    /// Makes the target fetch the images of the services that will move there.
+    pub(super) async fn pull_images(&self) -> Result<(), Status> {
+        let target = self.operation.target;
+        for service in &self.operation.services {
+            let Some(pull) = pull_of(&self.state(), service) else { continue };
+            self.show(format!("fetching the image of {service}"));
+            let _grant = ImageName::parse(&pull.image)
+                .map(|name| self.leader.steps.images.allow_prefetch(target, name.repository));
+            self.step(target, Kind::Pull(pull)).await.map_err(|status| {
+                Status::aborted(format!("cannot fetch the image of service {service}: {}", status.message()))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Commits the complete staging directories, and finishes the operation. `labels` has those of each volume.
+    pub(super) async fn switch(&self, labels: Vec<BTreeMap<String, String>>) -> Result<(), Status> {
+        let operation = &self.operation;
+        self.show("switching to the new data".to_owned());
+        self.advance(Phase::Switching).await?;
+        let mut kept = Vec::new();
+        for (volume, labels) in operation.volumes.iter().zip(labels) {
+            let keep_as = backups::replaced_name(operation, volume);
+            let commit = Commit {
+                volume: operation.target_name(volume).to_owned(),
+                keep_as,
+                labels: labels.into_iter().collect(),
+            };
+            if self.commit_staging(&commit).await?.is_kept {
+                kept.push(commit.keep_as);
+            }
+        }
+        let switch =
+            |state: &State| backups::switch(state, operation.id, &kept, Clock::wall()).map_err(of_backup);
+        self.leader.commit(&switch).await
+    }
+
+    /// Repeats a commit until its outcome is known. The reconciler ends the operation if the node stays away.
+    async fn commit_staging(&self, commit: &Commit) -> Result<VolumeStepResult, Status> {
+        let mut rejections = 0;
+        loop {
+            match self.step(self.operation.target, Kind::Commit(commit.clone())).await {
+                Err(status) if matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded) => {}
+                Err(_) if rejections < COMMIT_REJECTIONS_MAX => rejections += 1,
+                result => return result,
+            }
+            sleep(COMMIT_RETRY_DELAY).await;
+        }
+    }
+}
+
+fn pull_of(state: &State, service: &str) -> Option<Pull> {
+    let service = state.service_named(&service.parse().ok()?)?;
+    let image = service.spec.task.container.image.clone();
+    let registry_login = login_of(state, Some(service), &image).map(wire::RegistryLogin::from);
+    Some(Pull { image, registry_login })
+}

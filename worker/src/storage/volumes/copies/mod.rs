@@ -1,0 +1,168 @@
+//! The copies of volumes that snapshots, restores and moves make on a node. All functions block.
+//!
+//! ```text
+//! <data>/volumes/<name>/.capture/_data                the volume at its last snapshot
+//! <data>/volumes/<name>/commit.json                   the last operation that replaced its data
+//! <data>/volumes/.staging/<operation>/<name>/_data    restored or received data; becomes the volume's `_data`
+//! <data>/volumes/.staging/<operation>/<name>/complete present once that is consistent and synced
+//! <data>/volumes/.staging/<operation>/<name>/dump     the output of a dump command that succeeded
+//! ```
+//!
+//! The caller runs one step at a time for each operation, and for each volume's capture.
+
+mod capture;
+mod commit;
+mod dump;
+mod error;
+mod space;
+mod staging;
+mod stream;
+#[cfg(test)]
+mod tests;
+
+pub use error::VolumeStepError;
+
+use super::{DATA, Volumes, import_mark::ImportMark, named, record::Record};
+use crate::{OwnEvents, storage::usage};
+use capture::Capture;
+use error::disk_error;
+use proto::{
+    model::{VolumeOptions, stack::STACK_LABEL},
+    wire::ProbedVolume,
+};
+use std::{
+    collections::BTreeMap,
+    fs::{self, DirBuilder, File},
+    io,
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+use tokio_util::sync::CancellationToken;
+use worker_files::mirror::Sender;
+
+/// The mirror's state directory, next to the `_data` of a copy.
+const MIRROR_STATE: &str = "mirror";
+
+type Result<T> = std::result::Result<T, VolumeStepError>;
+
+/// A node's captures, dumps and staging directories. Clones share them.
+#[derive(Clone)]
+pub struct VolumeCopies {
+    volumes: Volumes,
+    mirrors: Arc<Mutex<Mirrors>>,
+}
+
+/// The state that makes the next pass incremental. A pass removes its entry, and only returns it on success.
+#[derive(Default)]
+struct Mirrors {
+    /// By volume.
+    captures: BTreeMap<String, Capture>,
+    /// By operation and volume.
+    senders: BTreeMap<(String, String), Sender>,
+}
+
+/// The context of a running step.
+#[derive(Clone)]
+pub struct StepContext {
+    /// The ID of its operation.
+    pub operation: String,
+    /// Cancels the step.
+    pub cancel: CancellationToken,
+    /// Receives the bytes processed so far, and their total or 0. It must not block.
+    pub progress: Arc<dyn Fn(u64, u64) + Send + Sync>,
+}
+
+impl VolumeCopies {
+    /// Returns those in a daemon's data directory.
+    pub fn new(data_dir: &Path) -> Self {
+        Self { volumes: Volumes::new(data_dir), mirrors: Arc::default() }
+    }
+
+    /// Emits the events of the volumes to a log.
+    pub fn with_events(self, events: OwnEvents) -> Self {
+        Self { volumes: self.volumes.with_events(events), mirrors: self.mirrors }
+    }
+
+    /// Returns the data directory of an existing local volume, with symlinks resolved.
+    pub fn data(&self, name: &str) -> Result<PathBuf> {
+        let data = self.local_dir(name)?.join(DATA);
+        fs::canonicalize(&data).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => VolumeStepError::NotFound(name.to_owned()),
+            _ => disk_error(&data)(error),
+        })
+    }
+
+    /// Returns the size and the labels of a volume, if it exists.
+    pub(crate) fn probe(&self, name: &str) -> Result<Option<ProbedVolume>> {
+        let data = match self.data(name) {
+            Err(VolumeStepError::NotFound(_)) => return Ok(None),
+            data => data?,
+        };
+        let dir = self.dir(name)?;
+        Ok(Some(ProbedVolume {
+            size_bytes: usage::size(&data).map_err(disk_error(&data))?,
+            labels: labels_with_owner(&dir).map_err(disk_error(&dir))?.into_iter().collect(),
+            ..Default::default()
+        }))
+    }
+
+    /// Returns the directory of a volume, which may not exist.
+    fn dir(&self, name: &str) -> Result<PathBuf> {
+        named::check(name, &VolumeOptions::default())?;
+        Ok(self.volumes.named.join(name))
+    }
+
+    /// Like [`Self::dir`], but fails for the volume of a device or a plugin.
+    fn local_dir(&self, name: &str) -> Result<PathBuf> {
+        let dir = self.dir(name)?;
+        let kind = if dir.join(DATA).is_dir() {
+            let record = Record::read(&dir).map_err(disk_error(&dir))?;
+            (record.device.is_some() || record.plugin.is_some()).then(|| record.shown())
+        } else {
+            self.volumes.plugins.owners(name).pop().map(|plugin| format!("a volume of plugin {plugin}"))
+        };
+        kind.map_or(Ok(dir), |kind| Err(VolumeStepError::NotLocal(name.to_owned(), kind)))
+    }
+
+    fn mirrors(&self) -> MutexGuard<'_, Mirrors> {
+        self.mirrors.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the labels for a copy of the volume in `dir`. An import's owner becomes a label, because the cluster would prefer a
+/// copy with an import mark to others.
+fn labels_with_owner(dir: &Path) -> io::Result<BTreeMap<String, String>> {
+    let mut labels = Record::read(dir)?.labels;
+    if let Some(stack) = ImportMark::read(dir).and_then(|mark| mark.stack) {
+        labels.insert(STACK_LABEL.to_owned(), stack);
+    }
+    Ok(labels)
+}
+
+fn create_dir(dir: &Path, mode: u32) -> Result<()> {
+    DirBuilder::new().recursive(true).mode(mode).create(dir).map_err(disk_error(dir))
+}
+
+/// Returns the names in a directory; none if it is unreadable.
+fn entries(dir: &Path) -> Vec<String> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
+}
+
+/// Makes the creation or removal of a directory entry durable.
+fn sync_entry(path: &Path) -> io::Result<()> {
+    File::open(path.parent().unwrap_or(path))?.sync_all()
+}
+
+fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to).and_then(|()| sync_entry(to)).and_then(|()| sync_entry(from))
+}
+
+/// Removes a file, if it exists.
+fn remove_durably(file: &Path) -> io::Result<()> {
+    match fs::remove_file(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed.and_then(|()| sync_entry(file)),
+    }
+}
