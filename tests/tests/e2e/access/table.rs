@@ -12,7 +12,7 @@ use proto::{
         BlobDescriptor, ExportImageRequest, ReadBlobRequest, ReceiveVolumeRequest, RemoveUserRequest,
         ReplicateBlobRequest, RepositoryFrame, RetainBlobsRequest, VolumeStep, access_client::AccessClient,
         blobs_client::BlobsClient, volume_agent_client::VolumeAgentClient,
-        volume_repositories_client::VolumeRepositoriesClient,
+        volume_repositories_client::VolumeRepositoriesClient, volume_step,
     },
 };
 use std::time::{Duration, SystemTime};
@@ -162,8 +162,9 @@ async fn check_data_is_denied(node: &callers::Caller) -> Result<()> {
     let receive =
         ReceiveVolumeRequest { operation: "1".to_owned(), volume: "db".to_owned(), ..Default::default() };
     let open = RepositoryFrame { repository: "volumes/db-1".to_owned(), ..Default::default() };
+    let step = VolumeStep { kind: Some(volume_step::Kind::Probe(Default::default())), ..Default::default() };
     let errors = [
-        agent.run_volume_step(VolumeStep::default()).await.err(),
+        agent.run_volume_step(step).await.err(),
         agent.receive_volume(futures::stream::iter([receive])).await.err(),
         repositories.open_repository(futures::stream::iter([open])).await.err(),
         client.read_blob(ReadBlobRequest { blob: blob.clone(), offset: 0 }).await.err(),
