@@ -1,4 +1,4 @@
-//! Mirrors a tree to a stream. It keeps a SHA-256 of each block that it sent, and sends only those that differ.
+//! Mirrors a tree to a stream. It keeps a keyed hash of each block that it sent, and sends only those that differ.
 
 use super::{
     MirrorError, Pass, Totals,
@@ -10,8 +10,12 @@ use super::{
     scan::{Sink, scan},
     wire::Encoder,
 };
+use ring::{
+    aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
+    error::Unspecified,
+    rand::{SystemRandom, generate},
+};
 use rustix::fs::{Mode, OFlags, open};
-use sha2::{Digest, Sha256};
 use std::{
     fs::File,
     io::{self, BufWriter, Write},
@@ -21,8 +25,10 @@ use std::{
     time::{Instant, SystemTime},
 };
 
+type Hash = [u8; 16];
+
 /// The size of an offset and a hash.
-const SLOT_BYTES: usize = 40;
+const SLOT_BYTES: usize = size_of::<u64>() + size_of::<Hash>();
 /// The offset that ends a file's list of hashes.
 const END_OF_LIST: u64 = u64::MAX;
 
@@ -86,7 +92,7 @@ impl Sink for StreamSink<'_> {
         self.encoder.file(place, attributes, blocks.size, hashes.is_some()).map_err(MirrorError::Stream)?;
         while let Some(block) = blocks.read(meter)? {
             if let Block::Data { offset, bytes } = block {
-                let hash: [u8; 32] = Sha256::digest(bytes).into();
+                let hash = self.log.hash(bytes);
                 self.log.append(offset, &hash).map_err(failed)?;
                 if let Some(cursor) = &mut hashes
                     && self.log.has(cursor, offset, &hash).map_err(failed)?
@@ -97,7 +103,7 @@ impl Sink for StreamSink<'_> {
             }
             self.encoder.block(&block).map_err(MirrorError::Stream)?;
         }
-        self.log.append(END_OF_LIST, &[0; 32]).map_err(failed)?;
+        self.log.append(END_OF_LIST, &Hash::default()).map_err(failed)?;
         self.encoder.end_file().map_err(MirrorError::Stream)?;
         Ok(Some(start))
     }
@@ -107,6 +113,7 @@ impl Sink for StreamSink<'_> {
 #[derive(Debug)]
 struct HashLog {
     file: BufWriter<File>,
+    key: Box<LessSafeKey>,
     /// Slots are numbered from 1.
     next_slot: NonZeroU32,
 }
@@ -115,17 +122,31 @@ impl HashLog {
     fn create(directory: &Path) -> io::Result<Self> {
         let file =
             open(directory, OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR)?;
-        Ok(Self { file: BufWriter::new(File::from(file)), next_slot: NonZeroU32::MIN })
+        let key = generate::<[u8; 16]>(&SystemRandom::new())
+            .and_then(|random| UnboundKey::new(&AES_128_GCM, &random.expose()))
+            .map_err(|Unspecified| io::Error::other("the kernel provided no random bytes"))?;
+        let key = Box::new(LessSafeKey::new(key));
+        Ok(Self { file: BufWriter::new(File::from(file)), key, next_slot: NonZeroU32::MIN })
     }
 
-    fn append(&mut self, offset: u64, hash: &[u8; 32]) -> io::Result<()> {
+    /// The block's GMAC, which is much faster than SHA-256: the final pass hashes while the service is down.
+    ///
+    /// Two blocks collide with a probability below 2^-100 while the key is secret. The nonce is constant, so two hashes
+    /// reveal the key: they must never leave the unnamed file.
+    fn hash(&self, block: &[u8]) -> Hash {
+        let nonce = Nonce::assume_unique_for_key([0; 12]);
+        let tag = self.key.seal_in_place_separate_tag(nonce, Aad::from(block), &mut []);
+        *tag.expect("a block is within GCM's size limit").as_ref().first_chunk().expect("a tag has 16 bytes")
+    }
+
+    fn append(&mut self, offset: u64, hash: &Hash) -> io::Result<()> {
         self.next_slot = self.next_slot.checked_add(1).ok_or(io::ErrorKind::FileTooLarge)?;
         self.file.write_all(&offset.to_be_bytes())?;
         self.file.write_all(hash)
     }
 
     /// Whether a list of an earlier pass has this block. Advances `cursor` past `offset`.
-    fn has(&self, cursor: &mut NonZeroU32, offset: u64, hash: &[u8; 32]) -> io::Result<bool> {
+    fn has(&self, cursor: &mut NonZeroU32, offset: u64, hash: &Hash) -> io::Result<bool> {
         let mut slot = [0u8; SLOT_BYTES];
         loop {
             self.file.get_ref().read_exact_at(&mut slot, u64::from(cursor.get() - 1) * SLOT_BYTES as u64)?;
