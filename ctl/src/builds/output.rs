@@ -69,6 +69,9 @@ fn unpack(mut archive: File, directory: &Path) -> io::Result<()> {
 
 fn unpack_entries(archive: File, directory: &Path) -> io::Result<()> {
     let mut archive = tar::Archive::new(BufReader::new(archive));
+    archive.set_preserve_permissions(true);
+    // A build must not leave setuid or setgid programs on the client.
+    archive.set_mask(0o6000);
     let mut directories = Vec::new();
     for entry in archive.entries()? {
         let mut entry = entry?;
@@ -121,6 +124,18 @@ fn create_node(_: &Path, _: &tar::Header) -> io::Result<()> {
 mod tests {
     use super::*;
     use std::os::unix::fs::MetadataExt;
+
+    #[test]
+    fn the_sticky_bit_is_kept_and_setuid_and_setgid_are_not() {
+        let mut header = tar::Header::new_ustar();
+        header.set_mode(0o7755);
+        header.set_size(0);
+        let mut archive = tar::Builder::new(tempfile::tempfile().unwrap());
+        archive.append_data(&mut header, "tool", io::empty()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        unpack(archive.into_inner().unwrap(), directory.path()).unwrap();
+        assert_eq!(fs::metadata(directory.path().join("tool")).unwrap().mode(), 0o101_755);
+    }
 
     #[test]
     fn a_fifo_is_created_and_replaced() {
