@@ -77,11 +77,12 @@ pub(super) fn read_target(url: String, args: BucketArgs) -> Result<BackupTarget,
         return Err(Problems::one("--access-key", "is required for a bucket, with --secret-key-stdin").into());
     };
     let ca_pem = match args.ca_file {
-        Some(path) => std::fs::read_to_string(&path)
-            .map_err(|source| BackupFault::Read { path: path.into(), source })?,
+        Some(path) => {
+            compose::text::read(&path).map_err(|source| BackupFault::Read { path: path.into(), source })?
+        }
         None => String::new(),
     };
-    let secret_key = terminal::read_hidden().map_err(CliError::Answer)?;
+    let secret_key = terminal::read_hidden().map_err(CliError::Answer)?.trim().to_owned();
     Ok(BackupTarget { url, access_key, secret_key, region: args.region.unwrap_or_default(), ca_pem })
 }
 
