@@ -21,7 +21,8 @@ pub fn title(operation: &VolumeOperation) -> String {
 pub fn progress(operation: &VolumeOperation) -> String {
     let mut line = format!("{}: {}", operation.volumes.join(", "), operation.step);
     match (operation.done_bytes, operation.total_bytes) {
-        (0, 0) => {}
+        // restic's first total is incomplete.
+        (0, _) => {}
         (done, total) if done > total => line += &format!(", {}", sizes::decimal(done)),
         (done, total) => line += &format!(", {} of {}", sizes::decimal(done), sizes::decimal(total)),
     }

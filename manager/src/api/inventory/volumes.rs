@@ -124,7 +124,13 @@ impl InventoryService {
         let node = find::node(&self.state().await?, node).map_err(of_find)?.id;
         self.refresh.nodes(vec![node], &self.refresh.mounted_paths()).await.map_err(of_propose)?;
         let state = self.store.latest();
-        let data = volumes::waiting_without(&state, node).into_iter().map(|(copy, services)| NodeData {
+        let mut data = volumes::waiting_without(&state, node);
+        // What a move leaves behind is only a spare copy.
+        let is_spare = |name: &str| {
+            state.backups().retirements.iter().any(|it| it.expires && it.node == node && it.keep_as == name)
+        };
+        data.retain(|(copy, services)| !services.is_empty() || !is_spare(&copy.name));
+        let data = data.into_iter().map(|(copy, services)| NodeData {
             name: copy.name.clone(),
             services: services.iter().map(ToString::to_string).collect(),
         });
