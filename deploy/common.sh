@@ -126,3 +126,14 @@ fetch_docker_build_clients() {
 glibc_needed() {
   readelf --version-info "$1" | sed -n 's/GLIBC_ABI_DT_RELR/GLIBC_2.36/; s/.*Name: GLIBC_\([0-9.]*\) .*/\1/p' | sort -V | tail -n1
 }
+
+# copy_into_layer DIRECTORY PROGRAM: copies a program of this machine and its libraries into an image layer.
+copy_into_layer() {
+  local path library
+  path=$(command -v "$2" || echo "/usr/sbin/$2")
+  cp "$path" "$1/bin/"
+  ldd "$path" | grep -o '/[^ ]*' | while read -r library; do
+    mkdir -p "$1$(dirname "$library")"
+    cp -Ln "$library" "$1$library"
+  done
+}

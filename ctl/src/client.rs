@@ -10,9 +10,11 @@ use hyper_util::rt::TokioIo;
 use proto::h2_coalesce::CoalescingStream;
 use proto::wire::{
     InfoResponse, ListLocalNetworksRequest, ListManagersRequest, Role, access_client::AccessClient,
-    backups_client::BackupsClient, builds_client::BuildsClient, cluster_images_client::ClusterImagesClient,
-    containers_client::ContainersClient, control_client::ControlClient, ingress_client::IngressClient,
-    inventory_client::InventoryClient, locks_client::LocksClient, manager_images_client::ManagerImagesClient,
+    alerts_client::AlertsClient, backups_client::BackupsClient, builds_client::BuildsClient,
+    cluster_images_client::ClusterImagesClient, containers_client::ContainersClient,
+    control_client::ControlClient, ingress_client::IngressClient, inventory_client::InventoryClient,
+    locks_client::LocksClient, log_search_client::LogSearchClient,
+    manager_images_client::ManagerImagesClient, monitoring_client::MonitoringClient,
     node_backups_client::NodeBackupsClient, node_engine_client::NodeEngineClient,
     node_local_client::NodeLocalClient, node_plugins_client::NodePluginsClient, trust_client::TrustClient,
     volume_backups_client::VolumeBackupsClient,
@@ -95,6 +97,11 @@ impl Client {
         AccessClient::new(self.channel.clone())
     }
 
+    /// Returns the client for alerts, their channels and silences.
+    pub fn alerts(&self) -> AlertsClient<Channel> {
+        AlertsClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
     /// The calls about the cluster.
     pub fn control(&self) -> ControlClient<Channel> {
         ControlClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
@@ -108,6 +115,16 @@ impl Client {
     /// Returns the client for the volumes and counters of all nodes.
     pub fn inventory(&self) -> InventoryClient<Channel> {
         InventoryClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client for health signals and load history.
+    pub fn monitoring(&self) -> MonitoringClient<Channel> {
+        MonitoringClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client for searches in logs.
+    pub fn log_search(&self) -> LogSearchClient<Channel> {
+        LogSearchClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// Returns the client for snapshots, restores and moves of volumes.

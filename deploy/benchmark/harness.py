@@ -10,7 +10,7 @@ from pathlib import Path
 
 from images_cluster import run
 from main import FAILURES
-from report import with_spread
+from report import figure, with_spread
 from samples import Samples
 
 MB = 1_000_000
@@ -74,6 +74,17 @@ def row(*cells: str) -> str:
 
 def cell(samples: Samples, name: str) -> str:
     return str(with_spread(samples, name, samples.median(name)))
+
+
+def comparison(rows: dict[str, tuple[str, str]], ours: Samples, baseline: Samples) -> list[str]:
+    """Returns a table. `rows` has each measurement with the method of its baseline, and its goal."""
+    lines = [row("Measurement", "Shoal", "Baseline", "Method", "Ratio", "Goal at 1 GB"), row(*["---"] * 6)]
+    for title, (method, goal) in rows.items():
+        value, other = ours.median(title), baseline.median(title)
+        ratio = figure(value / other) if value and other else ""
+        compared = cell(baseline, title) if method else ""
+        lines.append(row(title, cell(ours, title), compared, method, ratio, goal))
+    return lines
 
 
 def publish(lines: list[str], failures: list[str], output: str | None) -> None:

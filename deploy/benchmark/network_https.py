@@ -60,7 +60,7 @@ class HttpsCluster:
         self.create_certificate()
         (self.files / "hosts").write_text(f"{self.bed.address('m1')} {HOST}\n")
         self.bed.serve("client", "w1", "--network", "host", command=("sleep", "1000000"))
-        route = ("--route", f"{HOST}:{WEB_PORT},tls-secret=certificate,tls-key-secret=key")
+        route = ("--route", f"{HOST}:{WEB_PORT},tls-secret=certificate,tls-key-secret=key,access-log=off")
         nginx = ("nginx", "-c", "/etc/nginx.conf")
         self.bed.serve("web", "w2", "--network", NETWORK, *route, command=nginx)
         backend = f"{self.bed.task_address('web')}:{WEB_PORT}"

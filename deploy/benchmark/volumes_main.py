@@ -8,9 +8,9 @@ from pathlib import Path
 
 from builds_contexts import write_files
 from cluster import NameTaken
-from harness import arguments, cell, publish, recorded, row
+from harness import arguments, comparison, publish, recorded
 from images_cluster import ImageCluster, run
-from report import facts, figure
+from report import facts
 from samples import Samples
 from volumes_database import Database
 from volumes_measures import DOWNTIME, FIRST, LATER, MEMORY, PAUSE, memory_growth, moves, snapshots
@@ -24,16 +24,6 @@ ROWS = {
     MEMORY: ("", "under 64"),
 }
 FILE_BYTES = 1000
-
-
-def table(ours: Samples, baseline: Samples) -> list[str]:
-    lines = [row("Measurement", "Shoal", "Baseline", "Method", "Ratio", "Goal at 1 GB"), row(*["---"] * 6)]
-    for title, (method, goal) in ROWS.items():
-        value, other = ours.median(title), baseline.median(title)
-        ratio = figure(value / other) if value and other else ""
-        compared = cell(baseline, title) if method else ""
-        lines.append(row(title, cell(ours, title), compared, method, ratio, goal))
-    return lines
 
 
 def main() -> None:
@@ -71,7 +61,7 @@ def main() -> None:
                 snapshots(database, ours, baseline, Path(scratch), given.runs)
                 moves(database, ours, baseline, given.runs)
         title = f"## A busy database of {megabytes:,} MB" + (f", and {files:,} small files" if files else "")
-        tables += ["", title, "", *table(ours, baseline)]
+        tables += ["", title, "", *comparison(ROWS, ours, baseline)]
         failures += ours.failures
     loads.append(("after", os.getloadavg()[0]))
     setup = [

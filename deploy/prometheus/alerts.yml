@@ -57,3 +57,39 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The root CA expires within 90 days. Run 'shoal swarm ca --rotate'.
+
+      - alert: ShoalServiceUnhealthy
+        expr: min by (stack, service) (shoal_service_healthy) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Service {{ $labels.service }} is unhealthy. See 'shoal status'.
+
+      - alert: ShoalJobFailed
+        expr: max by (stack, service) (shoal_job_failed) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: Job {{ $labels.service }} failed. See 'shoal service logs {{ $labels.service }}'.
+
+      - alert: ShoalRouteErrors
+        expr: >
+          (sum by (host) (increase(shoal_edge_requests_total{host!="",code="5xx"}[5m])) >= 3)
+          / sum by (host) (increase(shoal_edge_requests_total[5m])) > 0.05
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Host {{ $labels.host }} responds with 5xx. See 'shoal route logs --status 5xx {{ $labels.host }}'.
+
+      - alert: ShoalBackupFailed
+        expr: max by (volume, node) (shoal_volume_backup_failed and on (instance) shoal_leader_has_quorum == 1) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The backup of volume {{ $labels.volume }} failed. See 'shoal status'.
+
+      - alert: ShoalBackupLate
+        expr: max by (volume, node) (shoal_volume_backup_late and on (instance) shoal_leader_has_quorum == 1) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The backup of volume {{ $labels.volume }} is late. See 'shoal status'.

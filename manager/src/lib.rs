@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | [`api`] | the gRPC services for users and joining nodes |
 //! | [`leader`] | the loops that run only on the leader |
+//! | [`alerts`] | recording and delivery of alerts |
 //! | [`volume_backups`] | snapshots, restores and moves of volumes |
 //! | [`dispatcher`] | sessions with the agents |
 //! | [`images`] | image distribution: the tracker, replication and publishing |
@@ -14,6 +15,7 @@
 //! | [`rpc`] | authentication, rate limits, forwarding to the leader, error statuses |
 //! | [`consensus`] | Raft, elections, and the store through which all state changes go |
 
+pub mod alerts;
 pub mod api;
 pub mod caller;
 pub mod clock;

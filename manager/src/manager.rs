@@ -1,7 +1,9 @@
 //! Starting and stopping a manager.
 
 use crate::{
+    alerts::{Heartbeats, ManagerView},
     api::{
+        alerts::AlertsService,
         ca::CaService,
         container_proxy::{ContainersService, Forwards},
         control::{ControlDeps, ControlService},
@@ -10,6 +12,8 @@ use crate::{
         images::ClusterImagesService,
         ingress::IngressService,
         inventory::InventoryService,
+        log_search::LogSearchService,
+        monitoring::MonitoringService,
         trust::TrustService,
         users::UsersService,
         volume_backups::VolumeBackupsService,
@@ -25,6 +29,7 @@ use crate::{
     },
     dispatcher::{
         Containers, DispatcherService, Hub, LogBroker, NetworkQuestions, NodeQueries, VolumeRefresh,
+        VolumeSizes,
     },
     images::{DistributionService, Images},
     leader::{LeaderLoop, image_watch::LookUp, membership::Membership},
@@ -177,7 +182,9 @@ pub struct Manager {
     succession: LeaderTransfer,
     gate: NetworkAuthLayer,
     hub: Hub,
+    heartbeats: Heartbeats,
     config: ManagerConfig,
+    volume_sizes: VolumeSizes,
     running: Mutex<Running>,
     /// The cluster that was founded anew without it, if there is one.
     successor: watch::Receiver<Option<Successor>>,
@@ -239,7 +246,8 @@ impl Manager {
             &config.advertise_addr,
         );
         let queries = NodeQueries { hub: hub.clone(), containers: containers.clone() };
-        let volumes = VolumeRefresh { store: store.clone(), queries };
+        let volume_sizes = VolumeSizes::default();
+        let volumes = VolumeRefresh { store: store.clone(), sizes: volume_sizes.clone(), queries };
         let steps = Steps::new(store.clone(), config.credentials.clone(), images.clone());
         let volume_backups = VolumeBackups::new(volumes.clone(), steps, clock);
         let bucket = Bucket::new(clock, config.bucket.clone());
@@ -257,6 +265,13 @@ impl Manager {
             credentials: config.credentials.clone(),
         };
         let control = ControlService { store: store.clone(), means: Arc::new(means) };
+        let log_search = LogSearchService {
+            store: store.clone(),
+            leadership: leadership.clone(),
+            hub: hub.clone(),
+            subscriptions: logs.searches.clone(),
+            clock,
+        };
         let dispatcher = DispatcherService {
             store: store.clone(),
             leadership: leadership.clone(),
@@ -267,6 +282,7 @@ impl Manager {
             clock,
             numbers: Arc::default(),
         };
+        let monitoring = MonitoringService::server(store.clone(), volumes.queries.clone());
         let inventory = InventoryService::server(store.clone(), volumes.clone());
         let containers = ContainersService {
             store: store.clone(),
@@ -288,12 +304,14 @@ impl Manager {
             clock,
             credentials: credentials.clone(),
         };
+        let heartbeats = Heartbeats::default();
         let mut routes = RoutesBuilder::from(config.node_services.clone());
         routes
             .add_service(consensus.service())
             .add_service(membership.server())
             .add_service(CaService::server(store.clone(), clock, credentials))
             .add_service(control.server())
+            .add_service(log_search.server())
             .add_service(containers.server())
             .add_service(BackupsService::server(store.clone(), clock, config.blobs.clone()))
             .add_service(LocksService::server(store.clone(), clock))
@@ -304,6 +322,8 @@ impl Manager {
             )
             .add_service(IngressService::server(store.clone(), hub.clone()))
             .add_service(inventory)
+            .add_service(monitoring)
+            .add_service(AlertsService::server(store.clone(), heartbeats.clone()))
             .add_service(
                 VolumeBackupsService { backups: volume_backups.clone(), bucket: bucket.clone() }.server(),
             )
@@ -360,7 +380,19 @@ impl Manager {
         info!(node = %config.node, raft_id = config.raft_id, addr = config.advertise_addr, "manager started");
         let running =
             Mutex::new(Running { tasks, stop: Some(stop), closing: consensus.closing.clone(), serving });
-        Ok(Self { raft, store, leadership, succession, gate, hub, config, running, successor })
+        Ok(Self {
+            raft,
+            store,
+            leadership,
+            succession,
+            gate,
+            hub,
+            heartbeats,
+            config,
+            volume_sizes,
+            running,
+            successor,
+        })
     }
 
     /// Makes this manager the first one of a new cluster.
@@ -451,6 +483,18 @@ impl Manager {
         }
     }
 
+    /// Returns the input for one round of alerting.
+    pub fn alerting_view(&self) -> BoxFuture<'_, ManagerView> {
+        Box::pin(async move {
+            let is_running = !self.has_failed();
+            let term = self.leadership.my_term().filter(|_| is_running && self.leadership.reaches_majority());
+            let has_quorum = term.is_some() || (is_running && self.has_company());
+            let minority = if has_quorum { None } else { Some(self.succession.voter.responding().await) };
+            let (store, heartbeats) = (self.store.clone(), self.heartbeats.clone());
+            ManagerView { store, heartbeats, node: self.config.node, term, minority }
+        })
+    }
+
     /// Waits until it stops by itself, and says why.
     pub async fn failure(&self) -> String {
         // Closed when the group ends. The metrics that have the reason change with every write.
@@ -480,6 +524,11 @@ impl Manager {
     /// Who leads.
     pub fn leadership(&self) -> &Leadership {
         &self.leadership
+    }
+
+    /// Returns the volume sizes that nodes reported while this manager was the leader.
+    pub fn volume_sizes(&self) -> &VolumeSizes {
+        &self.volume_sizes
     }
 
     /// Hands the lead over, then stops deciding, then serving, then the log. Calls under way get a moment to end.

@@ -21,6 +21,7 @@ pub mod http_path;
 pub mod http_proxy;
 pub mod image_reference;
 pub mod legacy_errors;
+pub mod log_cursor;
 pub mod log_lines;
 pub mod model;
 pub mod network_promotion;

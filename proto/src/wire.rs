@@ -48,6 +48,7 @@ macro_rules! debug_without_tokens {
 }
 
 debug_without_tokens! {
+    CreateAlertChannelRequest { channel }
     CreateJoinTokenResponse { grant, manager_addrs }
     CreateUserResponse { user, manager_addrs }
     BackupKeyResponse {}

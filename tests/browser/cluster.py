@@ -68,6 +68,7 @@ class Cluster:
         options = ["--managers=3", "--workers=1", "--subnet=10.88.0.0/24", "--no-host-link"]
         # A nearly full disk must not keep tasks from starting.
         options += [f"--daemon-arg=--{name}-threshold=100" for name in ("image-gc-high", "disk-pressure")]
+        options += ["--daemon-arg=--alert-delay=8s"]
         run(SHOAL, "up", "--name", self.NAME, "--separate-images", *options, env=self.env)
 
     def down(self):

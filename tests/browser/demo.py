@@ -46,6 +46,8 @@ def demo_cluster(keep=False):
 def seed(cluster):
     for user, options in USERS.items():
         cluster.create_user(user, *options)
+    # The load of this machine must not appear as an incident.
+    cluster.shoal("swarm", "update", "--alert-threshold=disk=100,memory=100,cpu=100")
     load_images(cluster)
     # The only proxy is on the worker, so hosted requests take the tunnel to a manager.
     cluster.shoal("swarm", "update", "--dashboard", HOST, "--edge-constraint=node.role==worker")

@@ -23,7 +23,7 @@ def main():
         customer.goto("https://shop.test/")
         tab = Tab(browser, viewport={"width": 1280, "height": 840})
         tab.log_in(link)
-        tab.open("services/shop_web")
+        tab.open("services/shop_web?range=live")
         cluster.shoal("service", "update", "--detach", "--update-canary=1", "--force", "shop_web")
         for second in range(45):
             customer.evaluate(SEND_REQUESTS, 8 + second / 5 + 4 * math.sin(second / 3))

@@ -1,9 +1,15 @@
 """Open pages report outages, and recover without a reload."""
 
+import time
 import uuid
 
 from cluster import MANAGERS, wait_until
 from playwright.sync_api import expect
+
+
+def new_logs() -> str:
+    """Returns the path of trial_app's logs, without those of earlier services of that name."""
+    return f"services/trial_app/logs?since={time.time()}"
 
 
 def test_pages_survive_the_loss_of_the_leader_and_of_the_quorum(cluster, trial, local, hosted, cleanup):
@@ -13,7 +19,7 @@ def test_pages_survive_the_loss_of_the_leader_and_of_the_quorum(cluster, trial, 
     tabs, lines = [*pages, logs], []
     for tab in tabs:
         tab.allow_errors("net::ERR_|status of 50[23]")
-        tab.open("services/trial_app/logs" if tab is logs else "services/trial_app")
+        tab.open(new_logs() if tab is logs else "services/trial_app")
         tab.page.evaluate("window.notReloaded = true")
 
     def assert_current(via):
@@ -51,7 +57,7 @@ def test_logs_resume_when_a_node_reconnects(cluster, trial, local, cleanup):
     trial(deploy={"placement": {"constraints": ["node.role==worker"]}})
     cleanup.callback(cluster.up)
     tab = local("operator")
-    tab.open("services/trial_app/logs")
+    tab.open(new_logs())
     lines = tab.page.locator("#log .stdout .text")
     cluster.log("trial_app.1", "before")
     expect(lines).to_have_text(["before"])
@@ -59,6 +65,9 @@ def test_logs_resume_when_a_node_reconnects(cluster, trial, local, cleanup):
     cluster.shoal("swarm", "update", "--dispatcher-heartbeat=30s")
     cleanup.callback(cluster.shoal, "swarm", "update", "--dispatcher-heartbeat=1s")
     cluster.kill("w1")
+    search = local("viewer")
+    search.open("stacks/trial/logs?until=0s")
+    expect(search.page.locator("#log-summary .warning")).to_contain_text("w1")
     cluster.up()
     wait_until("the worker has a session", lambda: cluster.shoal("exec", "trial_app.1", "id"))
     cluster.log("trial_app.1", "after")

@@ -45,7 +45,7 @@ def test_no_rpc_remains_after_the_pages_are_closed(cluster, trial, local, new_ta
 
     def is_silent():
         before, news = relay.bytes, str(uuid.uuid4())
-        witness.open("services/trial_app")
+        witness.open("services/trial_app?range=live")
         cluster.shoal("service", "update", "--detach", f"--label-add=news={news}", "trial_app")
         cluster.log("trial_app.1", news)
         expect(witness.main).to_contain_text(news)

@@ -57,6 +57,7 @@ def test_another_stack_cannot_be_read_by_its_url(cluster, hosted):
     tab, task = hosted("shopkeeper"), f"tasks/{cluster.task('wiki_app')}"
     for path in ("stacks/wiki", "services/wiki_app", "services/wiki_app/logs.txt", task, f"{task}/logs.txt"):
         assert tab.fetch(path)[0] in (403, 404), path
+    assert "wiki_app" not in tab.fetch("stacks/wiki/logs.txt")[1]
 
 
 def test_an_operator_cannot_do_an_admins_work(trial, hosted):

@@ -89,8 +89,8 @@ fn every_known_failure_of_docker_swarm_has_the_test_that_is_promised() -> Result
 
 #[test]
 fn the_client_only_build_depends_on_no_linux_only_crate() -> Result<()> {
-    const PORTABLE_MEMBERS: [&str; 8] =
-        ["build-client", "build-core", "compose", "ctl", "docker-core", "pki", "proto", "web"];
+    const PORTABLE_MEMBERS: [&str; 9] =
+        ["build-client", "build-core", "compose", "ctl", "docker-core", "health", "pki", "proto", "web"];
     const NODE_ONLY: [&str; 7] =
         ["cgroups", "gotatun", "jemalloc", "libcontainer", "netlink", "procfs", "seccomp"];
     let output = std::process::Command::new(env!("CARGO"))

@@ -1,5 +1,6 @@
 //! The agent's view of its tasks, published for the other parts of the daemon.
 
+use crate::log_archive::LogArchive;
 use proto::model::{Task, TaskId, TaskState, TaskStatus};
 use std::{
     collections::BTreeMap,
@@ -19,6 +20,7 @@ use worker_runtime::ContainerDir;
 #[derive(Debug, Clone)]
 pub struct Board {
     containers: Arc<PathBuf>,
+    log_archive: Arc<LogArchive>,
     tasks: Arc<RwLock<Tasks>>,
     /// The number of [`Reader`]s of each task.
     readers: Arc<Mutex<BTreeMap<TaskId, usize>>>,
@@ -109,9 +111,9 @@ impl Standalone {
 
 impl Board {
     /// Creates an empty board. `containers` is the parent of the containers' directories.
-    pub(crate) fn new(containers: PathBuf) -> Self {
+    pub(crate) fn new(containers: PathBuf, log_archive: Arc<LogArchive>) -> Self {
         let (tasks, readers, changed, closed) = Default::default();
-        Self { containers: Arc::new(containers), tasks, readers, changed, closed }
+        Self { containers: Arc::new(containers), log_archive, tasks, readers, changed, closed }
     }
 
     /// Returns a task's state, or `None` if it is not on this node.
@@ -127,6 +129,11 @@ impl Board {
     /// Returns the directory of a task's container, which may not exist.
     pub fn container(&self, task: TaskId) -> ContainerDir {
         ContainerDir::new(&self.containers, task)
+    }
+
+    /// Returns the logs of current and past service tasks.
+    pub(crate) fn log_archive(&self) -> Arc<LogArchive> {
+        self.log_archive.clone()
     }
 
     /// Returns the IDs of all tasks.

@@ -25,7 +25,7 @@ use tracing::warn;
 use worker_core::network::NodeShort;
 use worker_images::ImageStore;
 use worker_network::{Network, NetworkConfig};
-use worker_runtime::{Runtime, RuntimeConfig, RuntimeError};
+use worker_runtime::{Runtime, RuntimeConfig, RuntimeError, logs::ArchiveDir};
 
 /// The part of a task store that belongs to no cluster.
 #[derive(Debug)]
@@ -120,10 +120,13 @@ async fn remove_containers(
         log_failure(images.release(&task.to_string()).await);
     }
     let payloads = SecretFiles::new(data_dir);
+    let archive = ArchiveDir::new(data_dir);
     let run_dir = network.run_dir.clone();
     blocking(move || {
         build::remove_files(&run_dir);
         log_failure(proxies::remove_directory(&run_dir));
+        // The next cluster may give a stack of the same name to other users.
+        log_failure(worker_files::remove_tree(archive.path()));
         log_failure(payloads.keep(&kept));
         log_failure(volumes.plugins().keep(&kept));
     })

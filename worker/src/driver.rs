@@ -7,11 +7,12 @@ use crate::{
     events::OwnEvents,
     executor::Executor,
     ledger::{Ledger, LedgerError, Noted},
+    load::Monitor,
     session::{Incoming, Line},
     standalone::Wished,
 };
 use proto::model::TaskId;
-use std::{future::Future, time::Duration};
+use std::{future::Future, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
     time::{sleep, sleep_until},
@@ -45,6 +46,7 @@ pub(crate) struct Driver {
     pub own_events: OwnEvents,
     /// Derives the events of standalone containers.
     pub lives: OwnLives,
+    pub monitor: Arc<Monitor>,
     pub board: Board,
     pub clock: Clock,
     /// From the managers.
@@ -169,6 +171,7 @@ impl Driver {
             let ledger = self.ledger.clone();
             let apply = move || ledger.apply_or_note(&changes).map(|noted| (noted, changes));
             (noted, changes) = blocking(apply).await?;
+            self.monitor.observe(&changes);
             for event in changes.iter().flat_map(|change| self.lives.change(change)) {
                 let exit_code = event.exit_code.map(|code| ("exitCode", code.to_string()));
                 self.own_events.emit_container(&event.task, event.action, exit_code.as_slice());

@@ -16,6 +16,7 @@
 //! | `driver` | feeds events to `worker_core::agent` and executes its actions |
 //! | `session` | the session with a manager, over the [`Connector`] |
 //! | `containers`, `logs` | exec, attach, copy, stats and log streams that users request |
+//! | `load` | load history, health signals and data path probes |
 //! | `build` | the containers of image builds |
 //! | `standalone` | containers that belong to no service, and those of plugins |
 //! | `executor` | the steps of each task, and its devices, secrets and files |
@@ -23,6 +24,7 @@
 //! | `data_path` | the stored data path and WireGuard key |
 //! | `network` | cluster networks, DNS servers, published ports |
 //! | `storage` | volumes, volume plugins, disk pressure |
+//! | `log_archive` | rotated log files and the logs of removed tasks |
 //! | [`ledger`] | the task store, which survives a restart; `recover` matches it with the running containers |
 //! | `events` | the log of the node's recent events |
 //! | `clearing` | removes leftover containers when the node leaves its cluster |
@@ -44,6 +46,8 @@ mod driver;
 mod events;
 mod executor;
 pub mod ledger;
+mod load;
+mod log_archive;
 mod logs;
 mod network;
 mod proxies;
@@ -66,6 +70,7 @@ pub use data_path::{KeyStoreError, TunnelKeyStore};
 pub use events::OwnEvents;
 pub use executor::devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};
 pub use executor::userns::{RemapError, users_in};
+pub use load::load_history_dir;
 pub use network::host_routes::surrounded;
 pub use network::local_subnets::own_network;
 pub use recover::RecoverError;

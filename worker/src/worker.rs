@@ -11,6 +11,7 @@ use crate::{
     driver::{Driver, Ended},
     executor::{Executor, Node, apparmor, networks_of, remove, reopen_name_server, task_files::TaskFiles},
     ledger::LedgerError,
+    load::Monitor,
     network::{host_routes::surrounded, kernel::NodeKernel, networks::Networks},
     recover::{RecoverError, Recovered, recover, with_mounts},
     session::{Sessions, network_checks::NetworkChecks},
@@ -109,6 +110,7 @@ pub struct Worker {
     agent: Agent,
     first: Vec<Action>,
     lives: OwnLives,
+    monitor: Arc<Monitor>,
     running: Vec<(Task, Running)>,
     clock: Clock,
     handle: Handle,
@@ -278,6 +280,13 @@ impl Worker {
         let node = Arc::new(node);
         let this = node.clone();
         blocking(move || this.networks.restore_local(&this.ledger)).await?;
+        let this = node.clone();
+        let started: Vec<Task> = tasks.iter().filter(|task| found.contains_key(&task.id)).cloned().collect();
+        blocking(move || {
+            started.iter().for_each(|task| this.log_archive.register(task, &this.log));
+            this.log_archive.load();
+        })
+        .await;
         join_all(strays.into_iter().map(|id| {
             warn!(task = %id, "removing orphaned container");
             remove(&node, id)
@@ -310,8 +319,9 @@ impl Worker {
         write_down(&node, &first).await?;
         let (clear, to_clear) = mpsc::channel(1);
         let (over, is_over) = watch::channel(false);
-        let board = Board::new(containers);
-        let containers = Containers::new(node.clone(), board.clone());
+        let board = Board::new(containers, node.log_archive.clone());
+        let monitor = Arc::new(Monitor::new(node.clone(), &config.data_dir, clock, &agent));
+        let containers = Containers::new(node.clone(), board.clone(), monitor.clone());
         let (sender, wishes) = mpsc::channel(MESSAGES_MAX);
         let uplink = Uplink::default();
         if is_standalone {
@@ -342,6 +352,7 @@ impl Worker {
             agent,
             first,
             lives,
+            monitor,
             running,
             clock,
             handle,
@@ -423,10 +434,12 @@ impl Worker {
             };
             stopped.run_until_cancelled(serving).await;
         });
-        let build_cache = self.facilities.build_cache;
+        following.spawn(self.node.log_archive.clone().maintain(stop_following.clone()));
+        let (build_cache, logs) = (self.facilities.build_cache, self.node.log_archive.clone());
         let (disks, stopped) = (self.node.disks.clone(), stop_following.clone());
-        following
-            .spawn(async move { stopped.run_until_cancelled(disks.watch(build_cache)).await.unwrap_or(()) });
+        following.spawn(async move {
+            stopped.run_until_cancelled(disks.watch(build_cache, logs)).await.unwrap_or(())
+        });
         let (devices, stopped) = (self.node.devices.clone(), stop_following.clone());
         following.spawn(async move { stopped.run_until_cancelled(devices.watch()).await.unwrap_or(()) });
         let (plugins, stopped) = (self.node.volumes.plugins().clone(), stop_following.clone());
@@ -442,6 +455,11 @@ impl Worker {
         });
         let (own, stopped) = (self.handle.own.clone(), stop_following.clone());
         following.spawn(async move { stopped.run_until_cancelled(own.keep_places()).await.unwrap_or(()) });
+        if !is_standalone {
+            following.spawn(self.monitor.clone().record(stop_following.clone()));
+            let (monitor, stopped) = (self.monitor.clone(), stop_following.clone());
+            following.spawn(async move { stopped.run_until_cancelled(monitor.probe()).await.unwrap_or(()) });
+        }
         let has_left_networks = CancellationToken::new();
         if is_standalone {
             let (own, stopped) = (self.handle.own.clone(), stop_following.clone());
@@ -466,6 +484,7 @@ impl Worker {
             ledger: self.node.ledger.clone(),
             own_events: self.node.events.clone(),
             lives: self.lives,
+            monitor: self.monitor,
             board: self.handle.board.clone(),
             clock: self.clock,
             incoming: from_managers,

@@ -6,6 +6,7 @@
 //! | --- | --- |
 //! | `api` | gRPC on the unix socket, and the Docker Engine API |
 //! | `metrics` | the Prometheus endpoint |
+//! | `alerts` | evaluation of health for alerts |
 //! | `dashboard` | hosting of the dashboard: connections of edge proxies, logins, and RPCs as the user |
 //! | `registry` | the cluster's registry: the OCI Distribution API |
 //! | `volume_agent` | the node's steps of volume snapshots, restores and moves |
@@ -19,6 +20,7 @@
 //! | `identity` | the node's certificate, addresses and membership record |
 //! | `config` | the daemon's settings |
 
+mod alerts;
 mod api;
 mod build_cache;
 mod builds;

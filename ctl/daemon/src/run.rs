@@ -1,6 +1,7 @@
 //! The daemon from its start to its end.
 
 use crate::{
+    alerts,
     api::{
         docker::{self, DockerError},
         docker_link::DockerLink,
@@ -162,6 +163,7 @@ async fn run_until(
     let serving_registry =
         tokio::spawn(registry::server::serve(registry_listener, to_registry, node.clone()));
     let serving_dashboard = tokio::spawn(dashboard::serve(to_dashboard, node.clone(), handler));
+    let alerting = tokio::spawn(alerts::run(node.clone()));
     let switch = Switch::new(LocalService { node: node.clone(), store });
     let stopping = node.stopping().clone();
     let backend = docker::backend(node.clone(), switch.clone());
@@ -189,6 +191,7 @@ async fn run_until(
     drop(docker_link);
     resuming.abort();
     sweeping.abort();
+    alerting.abort();
     for server in telling.into_iter().chain([serving_registry, serving_dashboard]) {
         server.abort();
     }

@@ -109,6 +109,9 @@ pub struct DaemonArgs {
     /// Size limit of the build cache, above which the least recently used records are removed [default: 10g]
     #[arg(long, value_name = "SIZE")]
     pub build_cache_size: Option<String>,
+    /// How long a problem must last before it becomes an alert [default: 2m]
+    #[arg(long, value_name = "DURATION")]
+    pub alert_delay: Option<String>,
     /// Serve node, container and cluster metrics for Prometheus at ADDRESS[:PORT]/metrics, without
     /// authentication [default port: 9323]
     #[arg(long, value_name = "ADDRESS")]

@@ -3,6 +3,7 @@
 //! Values stay strings here. [`crate::parse`] parses them, so that all errors of a command are reported together.
 
 mod advice;
+pub mod alert;
 pub mod build;
 pub mod container;
 pub mod context;
@@ -149,7 +150,7 @@ pub enum Command {
     /// Manage networks
     #[command(subcommand)]
     Network(network::NetworkCommand),
-    /// List the HTTP routes of services
+    /// List the HTTP routes of services and show their requests
     #[command(
         subcommand,
         after_help = "Add routes with 'shoal service create --route', 'shoal service update --route-add' or x-routes."
@@ -188,6 +189,9 @@ pub enum Command {
     /// Show cluster health: quorum, nodes, services, rollouts and certificates
     #[command(after_help = "Exits with status 1 if any problem is reported.")]
     Status(status::StatusArgs),
+    /// Manage alerts and the channels that receive them
+    #[command(subcommand)]
+    Alert(alert::AlertCommand),
     /// Open the web dashboard
     Dashboard(dashboard::DashboardArgs),
     /// Stream events of the cluster and of this node

@@ -1,7 +1,7 @@
 //! Arguments of `shoal route` and `shoal cert`.
 
 use super::list::{ListArgs, filter_keys};
-use crate::output::{certificates, routes};
+use crate::output::{access_log::Format, certificates, routes};
 use clap::{Args, Subcommand};
 
 /// Subcommands of `route`.
@@ -10,6 +10,8 @@ pub enum RouteCommand {
     /// List routes with their ready tasks and certificates
     #[command(visible_alias = "list")]
     Ls(RouteLsArgs),
+    /// Show the access log of the proxies
+    Logs(RouteLogsArgs),
 }
 
 /// Options of `route ls`.
@@ -19,6 +21,34 @@ pub struct RouteLsArgs {
     /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
+}
+
+/// Options of `route logs`.
+#[derive(Debug, Args)]
+pub struct RouteLogsArgs {
+    /// Keep streaming new requests
+    #[arg(short, long)]
+    pub follow: bool,
+    /// Show only these comma-separated status codes or classes, such as 404 or 5xx
+    #[arg(long = "status", value_name = "STATUS", value_delimiter = ',')]
+    pub statuses: Vec<String>,
+    /// Show requests since this time: an RFC 3339 or Unix timestamp, or a relative duration such as 42m
+    #[arg(long, value_name = "TIME")]
+    pub since: Option<String>,
+    /// Show requests before this time (same formats as --since)
+    #[arg(long, value_name = "TIME")]
+    pub until: Option<String>,
+    /// Show only requests whose JSON record matches this regular expression
+    #[arg(long, value_name = "REGEX")]
+    pub grep: Option<String>,
+    /// Number of most recent matching requests to show, up to 10000, or 'all'
+    #[arg(short = 'n', long, value_name = "LINES", default_value = "all")]
+    pub tail: String,
+    /// Output format
+    #[arg(long, value_enum, default_value = "text")]
+    pub format: Format,
+    /// Host name, or a wildcard such as '*.example.com' [default: all hosts]
+    pub host: Option<String>,
 }
 
 /// Subcommands of `cert`.

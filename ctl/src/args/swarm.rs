@@ -102,6 +102,11 @@ pub struct ClusterArgs {
     /// Number of backups to retain on each manager [default: 5]
     #[arg(long, value_name = "COUNT")]
     pub backups_kept: Option<String>,
+    /// Age and size limits of each node's log archive; 0 disables it [default: 7d,max-size=2g]
+    ///
+    /// The archive holds rotated log files and the logs of removed tasks. An omitted limit keeps its value.
+    #[arg(long, value_name = "LIMITS")]
+    pub log_retention: Option<String>,
     /// External CA that signs node certificates instead of the managers:
     /// protocol=cfssl,url=URL[,cacert=FILE], or none
     ///
@@ -190,6 +195,10 @@ pub struct UpdateArgs {
     /// Default backup policy for the volumes of services, as in 'volume update --backup', or 'off'
     #[arg(long, value_name = "POLICY")]
     pub volume_backup: Option<String>,
+    /// Percentages above which 'status' and alerts report a problem; 100 disables a check
+    /// [default: disk=85,memory=90,cpu=90,errors=5]
+    #[arg(long, value_name = "THRESHOLDS")]
+    pub alert_threshold: Option<String>,
     /// Replace the WireGuard keys of all nodes, one node at a time
     #[arg(long)]
     pub rotate_wireguard_keys: bool,

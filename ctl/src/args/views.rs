@@ -60,7 +60,16 @@ pub struct StatsArgs {
     /// Do not truncate IDs
     #[arg(long)]
     pub no_trunc: bool,
-    /// Containers, services, slots (SERVICE.SLOT) or tasks [default: all running containers]
+    /// With --since, show only this node
+    #[arg(long, requires = "since", conflicts_with_all = ["route", "targets"])]
+    pub node: Option<String>,
+    /// With --since, show the routes of this host
+    #[arg(long, value_name = "HOST", requires = "since", conflicts_with_all = ["targets"])]
+    pub route: Option<String>,
+    /// Show the load history of nodes and services since this time: a timestamp, or a relative duration up to 7d
+    #[arg(long, value_name = "TIME")]
+    pub since: Option<String>,
+    /// Containers, services, slots (SERVICE.SLOT) or tasks; with --since, services [default: all running containers]
     #[arg(value_name = "TARGET")]
     pub targets: Vec<String>,
 }

@@ -25,6 +25,7 @@ use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
+    time::Duration,
 };
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::{EnvFilter, filter::LevelFilter};
@@ -70,6 +71,7 @@ pub struct File {
     image_gc_low_threshold: Option<u8>,
     disk_pressure_threshold: Option<u8>,
     build_cache_size: Option<String>,
+    alert_delay: Option<String>,
     metrics_addr: Option<String>,
     registry_addr: Option<String>,
     registry_tls_cert: Option<PathBuf>,
@@ -165,6 +167,8 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
     let disk_marks = disk_marks(marks, &mut problems);
     let build_cache_bytes = args.build_cache_size.or(file.build_cache_size).map(|text| bytes::parse(&text));
     let build_cache_bytes = problems.take("--build-cache-size", build_cache_bytes.transpose()).flatten();
+    let alert_delay = alert_delay(args.alert_delay.or(file.alert_delay).as_deref().unwrap_or("2m"));
+    let alert_delay = problems.take("--alert-delay", alert_delay).unwrap_or_default();
     let manager_addrs = if args.manager_addrs.is_empty() { file.manager_addrs } else { args.manager_addrs };
     let manager_addrs = manager_addrs.iter().map(|addr| pki::transport::manager_addr(addr));
     let manager_addrs = problems.take_all("--manager-addr", manager_addrs);
@@ -220,6 +224,7 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
         userns_remap,
         disk_marks,
         build_cache_bytes: build_cache_bytes.unwrap_or(::daemon::DEFAULT_BUILD_CACHE_BYTES),
+        alert_delay,
         log,
         dns,
         metrics_addr,
@@ -231,6 +236,13 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
         run_dir,
     };
     Ok(problems.finish((config, logged.unwrap_or_default()))?)
+}
+
+fn alert_delay(text: &str) -> Result<Duration, String> {
+    match proto::duration::parse_ms(text) {
+        Ok(ms @ 1_000..=3_600_000) => Ok(Duration::from_millis(ms)),
+        _ => Err(format!("invalid delay `{text}`: expected a duration from 1s to 1h, such as 2m")),
+    }
 }
 
 /// Returns the path of the symlink to the Docker socket. Only the host's main daemon has one by default: development and
@@ -441,6 +453,13 @@ mod tests {
         assert_eq!(link("run-dir = '/run/b'\ndocker-socket-link = '/a'").unwrap(), Some("/a".into()));
         let error = link("docker-socket = 'none'\ndocker-socket-link = '/a'").unwrap_err().to_string();
         assert!(error.contains("--docker-socket-link: the Docker API has no Unix socket"), "{error}");
+    }
+
+    #[test]
+    fn the_alert_delay_has_a_default_and_bounds() {
+        let delay = |text: &str| with_file(text, DaemonArgs::default()).map(|it| it.0.alert_delay.as_secs());
+        assert_eq!((delay("").unwrap(), delay("alert-delay = '4s'").unwrap()), (120, 4));
+        assert!(delay("alert-delay = '0s'").unwrap_err().to_string().contains("--alert-delay"));
     }
 
     #[test]

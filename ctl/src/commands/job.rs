@@ -15,18 +15,19 @@ use super::{
 use crate::{
     args::{
         job::{JobCommand, RunArgs},
-        service::{CreateArgs, LogsArgs},
+        service::CreateArgs,
     },
     client::Client,
     error::{CliError, JobFailed},
     output::{
+        logs::Style,
         progress::{Goal, Progress},
         times,
     },
 };
 use proto::{
     model::Problems,
-    wire::{RemoveServiceRequest, Service, ServiceView, StartJobRequest, Task},
+    wire::{LogOptions, RemoveServiceRequest, Service, ServiceView, StartJobRequest, Task},
 };
 use std::pin::pin;
 
@@ -55,7 +56,7 @@ async fn run_job(session: &Session, mut args: RunArgs) -> Result<(), CliError> {
         return Ok(session.printer.line(&service.id)?);
     }
     let view = end(session, &client, &service, 0, args.create.wait.quiet).await?;
-    logs::run(session, output_of(&service.id)).await?;
+    print_output(session, &service.id).await?;
     if args.rm {
         let request = RemoveServiceRequest { service: service.id.clone() };
         client.control().remove_service(request).await.map_err(CliError::cluster)?;
@@ -81,7 +82,7 @@ async fn start_and_wait(session: &Session, jobs: &[String]) -> Result<(), CliErr
     view.tasks.retain(|task| task.created_at >= run.started_at && !task.node_id.is_empty());
     view.tasks.sort_by_key(|task| task.created_at);
     for task in &view.tasks {
-        logs::run(session, output_of(&task.id)).await?;
+        print_output(session, &task.id).await?;
     }
     failure(&view, false).map_or(Ok(()), |failed| Err(failed.into()))
 }
@@ -151,19 +152,11 @@ fn name(service: &Service) -> String {
     service.spec.as_ref().map(|spec| spec.name.clone()).unwrap_or_default()
 }
 
-/// Selects the whole raw output of a service or task.
-fn output_of(id: &str) -> LogsArgs {
-    LogsArgs {
-        follow: false,
-        no_resolve: true,
-        no_task_ids: true,
-        no_trunc: true,
-        raw: true,
-        since: None,
-        tail: "all".to_owned(),
-        timestamps: false,
-        target: id.to_owned(),
-    }
+/// Prints the raw output of a job or task. A search would include earlier jobs of the same name.
+async fn print_output(session: &Session, id: &str) -> Result<(), CliError> {
+    let options = LogOptions { stdout: true, stderr: true, ..LogOptions::default() };
+    let style = Style { raw: true, timestamps: false, resolve: false, task_ids: false, shorten: false };
+    logs::show(session, &session.client().await?, id.to_owned(), options, style).await
 }
 
 /// Why the job failed, if it did, with the code of the task that failed last.

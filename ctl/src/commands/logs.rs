@@ -4,7 +4,7 @@ use super::{
     Session,
     container_stream::open_task,
     resolve_target::{self, ResolvedTarget},
-    service::logs::{Wanted, options, show},
+    service::logs::{Wanted, options, show, show_search},
 };
 use crate::{
     args::views::LogsArgs,
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 use docker_core::container::names::find_or_first;
-use proto::wire::{container_output::Kind, container_request::Action};
+use proto::wire::{SearchLogsRequest, container_output::Kind, container_request::Action};
 
 /// Shows the output of one container as it was written, and that of a service headed by its tasks.
 pub async fn run(session: &Session, args: LogsArgs) -> Result<(), CliError> {
@@ -27,7 +27,19 @@ pub async fn run(session: &Session, args: LogsArgs) -> Result<(), CliError> {
     let task = match resolve_target::by(&client, &target).await? {
         ResolvedTarget::Task(task) => *task,
         ResolvedTarget::Service(tasks) => {
-            match show(session, &client, target.clone(), options, style).await {
+            let shown = if follow {
+                // Only a search resumes after a leader change.
+                let request = SearchLogsRequest {
+                    service: target.clone(),
+                    options: Some(options),
+                    removed_since: Some(times::now_ms()),
+                    ..Default::default()
+                };
+                Box::pin(show_search(session, &client, request, style)).await
+            } else {
+                show(session, &client, target.clone(), options, style).await
+            };
+            match shown {
                 // Where managers can't be asked, a container of this node's own stands for its service.
                 Err(error) if error.may_be_about_this_node() => {
                     find_or_first(&tasks, &target).ok_or(error)?.clone()

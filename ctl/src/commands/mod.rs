@@ -1,5 +1,6 @@
 //! Commands carried out: options in, calls made, answers printed.
 
+mod alert;
 pub mod attach;
 pub mod build;
 pub mod builder;
@@ -23,6 +24,8 @@ pub mod image;
 mod inspect;
 mod inspection;
 pub mod job;
+pub mod load_history;
+mod log_search;
 pub mod logs;
 pub mod man;
 pub mod network;
@@ -34,6 +37,7 @@ pub mod registry;
 mod resolve_target;
 mod retry;
 mod route;
+mod route_logs;
 pub mod run;
 pub mod service;
 mod several;
@@ -110,6 +114,7 @@ pub fn run(session: &Session, command: Command) -> LocalBoxFuture<'_, Result<(),
         Command::Logs(args) => logs::run(session, args).boxed_local(),
         Command::Attach(args) => attach::run(session, args).boxed_local(),
         Command::Top(args) => top::run(session, args).boxed_local(),
+        Command::Stats(args) if args.since.is_some() => load_history::run(session, args).boxed_local(),
         Command::Stats(args) => stats::run(session, args).boxed_local(),
         Command::Cp(args) => cp::run(session, args).boxed_local(),
         Command::PortForward(args) => port_forward::run(session, args).boxed_local(),
@@ -128,6 +133,7 @@ pub fn run(session: &Session, command: Command) -> LocalBoxFuture<'_, Result<(),
         Command::Context(command) => context::run(session, command).boxed_local(),
         Command::System(command) => system::run(session, command).boxed_local(),
         Command::Status(args) => status::run(session, args).boxed_local(),
+        Command::Alert(command) => alert::run(session, command).boxed_local(),
         Command::Dashboard(args) => dashboard::run(session, args).boxed_local(),
         Command::Events(args) => events::run(session, args).boxed_local(),
         Command::Build(args) => build::run(session, *args).boxed_local(),

@@ -1,8 +1,11 @@
 //! `shoal route`, and the URLs that end a deployment.
 
-use super::{Session, retry::until_over};
+use super::{Session, retry::until_over, route_logs};
 use crate::{
-    args::{route::RouteCommand, service::WaitArgs},
+    args::{
+        route::{RouteCommand, RouteLsArgs},
+        service::WaitArgs,
+    },
     client::Client,
     error::CliError,
     output::{listing, route_report, routes, times},
@@ -21,7 +24,13 @@ const NOTICE_AFTER: Duration = Duration::from_secs(2);
 
 /// Runs a `route` subcommand.
 pub async fn run(session: &Session, command: RouteCommand) -> Result<(), CliError> {
-    let RouteCommand::Ls(args) = command;
+    match command {
+        RouteCommand::Ls(args) => ls(session, args).await,
+        RouteCommand::Logs(args) => Box::pin(route_logs::run(session, args)).await,
+    }
+}
+
+async fn ls(session: &Session, args: RouteLsArgs) -> Result<(), CliError> {
     let filters = filters::checked(&args.list.filters, routes::FILTERS, |_, _| {})?;
     let mut listed = list(&session.client().await?).await.map_err(CliError::cluster)?;
     listed.routes.retain(|route| routes::matches(route, &filters));

@@ -2,10 +2,11 @@
 
 use super::{
     listing::{Listing, Row},
-    quote, times,
+    times,
 };
 use docker_core::{filters::Filters, times::rfc3339};
 use gotmpl::Value;
+pub use health::wording::certificate_failure as failure;
 use proto::{
     model::Problems,
     wire::{
@@ -124,12 +125,6 @@ pub fn is_served(certificate: &SiteCertificate, now_ms: i64) -> bool {
         State::Expired => false,
         _ => certificate.not_after.is_some_and(|at| at > now_ms),
     }
-}
-
-/// Describes the last failed attempt and the time of the next; `None` without an error.
-pub fn failure(certificate: &SiteCertificate, now_ms: i64) -> Option<String> {
-    let retry = certificate.retry_at.map(|at| format!("; next attempt {}", times::ahead(at, now_ms)));
-    (!certificate.error.is_empty()).then(|| quote::one_line(&certificate.error) + &retry.unwrap_or_default())
 }
 
 /// Judges a requested renewal, which has reset the count of failures.

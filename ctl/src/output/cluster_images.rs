@@ -9,6 +9,7 @@ use docker_core::{
     image::{familiar, name_matches},
 };
 use gotmpl::Value;
+pub use health::wording::image_reference as reference;
 use proto::wire::{ClusterImage, ListClusterImagesResponse};
 
 /// The fields and default formats of `image ls --cluster`.
@@ -31,15 +32,6 @@ pub const LISTING: Listing = Listing {
 /// The filter keys of `image ls --cluster`.
 pub const FILTERS: &[&str] = &["dangling", "reference"];
 const NONE: &str = "<none>";
-
-/// Returns the name by which an image is run or removed: with its tag, or else with its digest.
-pub fn reference(image: &ClusterImage) -> String {
-    let repository = familiar(&image.repository);
-    match image.tag.as_str() {
-        "" => format!("{repository}@{}", image.digest),
-        tag => format!("{repository}:{tag}"),
-    }
-}
 
 /// Returns the rows of the images that match, in the order of the response.
 pub fn rows(listed: &ListClusterImagesResponse, filters: &Filters, shorten: bool, now_ms: i64) -> Vec<Row> {

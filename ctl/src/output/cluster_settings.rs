@@ -4,7 +4,7 @@ use super::{quote, sizes};
 use crate::parse::{duration::go_text, route::print_tls};
 use docker_core::cluster::data_path_port;
 use proto::{
-    model::edge::DEFAULT_ACME_DIRECTORY,
+    model::{edge::DEFAULT_ACME_DIRECTORY, log::LogRetention},
     wire::{AcmeSpec, ClusterSpec, EdgeSpec, rebalance::Mode},
 };
 
@@ -34,6 +34,7 @@ pub fn lines(settings: &ClusterSpec) -> Vec<String> {
         ("Audit Size", settings.audit_bytes.map(sizes::binary)),
         ("Autolock Managers", settings.autolock.map(|is_on| is_on.to_string())),
         ("Backups", backups),
+        ("Log Retention", settings.log_retention.map(|it| LogRetention::from(it).to_string())),
         ("Managers Replaced", replaced),
         ("Strategy", settings.strategy.clone()),
         ("Rebalance", rebalance),

@@ -2,12 +2,11 @@
 
 use super::{
     listing::{Listing, Row},
-    sizes,
-    status::backup_problem,
-    times, volume_operations,
+    sizes, times, volume_operations,
 };
 use docker_core::times::rfc3339;
 use gotmpl::Value;
+use health::backup_problem;
 use proto::{
     model::BackupPolicy,
     wire::{ClusterVolume, ListVolumeBackupsResponse, VolumeBackupStatus, cluster_volume::Status},

@@ -1,5 +1,7 @@
 //! The state of data path encryption, and the progress of a change.
 
+pub use health::encryption::summary;
+use health::encryption::{STAGES, obstacles, stage, tunnel};
 use proto::{
     legacy_errors::encryption_obstacles,
     model::data_path::WIREGUARD_PORT,
@@ -9,13 +11,6 @@ use proto::{
 /// The notice after `swarm update --encrypt=false`.
 pub const TURNED_OFF: &str = "Traffic between nodes is no longer encrypted. VXLAN needs the data path port open \
                               between all nodes.";
-
-/// The stages of a switch.
-const STAGES: [&str; 3] = [
-    "stage 1 of 3, connecting the nodes",
-    "stage 2 of 3, lowering MTUs",
-    "stage 3 of 3, switching the networks",
-];
 
 /// The number of obstacles in one line of progress.
 const OBSTACLES_SHOWN: usize = 3;
@@ -61,20 +56,6 @@ impl Progress {
     }
 }
 
-/// Returns the index of the stage in [`STAGES`].
-fn stage(status: &EncryptionStatus) -> usize {
-    match status.stage() {
-        EncryptionStage::Unspecified | EncryptionStage::Connecting => 0,
-        EncryptionStage::LoweringMtu => 1,
-        EncryptionStage::On => 2,
-    }
-}
-
-/// Returns the reasons why a switch or a key rotation is not complete.
-pub fn obstacles(status: &EncryptionStatus) -> impl Iterator<Item = &str> {
-    status.waiting.iter().map(String::as_str).take(encryption_obstacles(status))
-}
-
 /// Returns the consequences for the nodes that are down.
 pub fn absent_nodes(status: &EncryptionStatus) -> impl Iterator<Item = &str> {
     status.waiting.iter().map(String::as_str).skip(encryption_obstacles(status))
@@ -85,14 +66,6 @@ pub fn is_complete(status: &EncryptionStatus) -> bool {
     status.stage() == EncryptionStage::On && status.stale_keys == 0 && obstacles(status).next().is_none()
 }
 
-/// Describes the state for `info` and `status`.
-pub fn summary(status: &EncryptionStatus) -> String {
-    match status.stage() {
-        EncryptionStage::On => format!("on ({})", tunnel(status)),
-        _ => STAGES[stage(status)].to_owned(),
-    }
-}
-
 /// Returns the last line of a completed switch or key rotation.
 pub fn completion(status: &EncryptionStatus, is_rotation: bool) -> String {
     match (is_rotation, absent_nodes(status).next()) {
@@ -100,11 +73,6 @@ pub fn completion(status: &EncryptionStatus, is_rotation: bool) -> String {
         (true, Some(_)) => "All nodes that are up have new WireGuard keys.".to_owned(),
         (false, _) => format!("Traffic between nodes is encrypted ({}).", tunnel(status)),
     }
-}
-
-fn tunnel(status: &EncryptionStatus) -> String {
-    let mtu = if status.mtu == 0 { String::new() } else { format!(", MTU {}", status.mtu) };
-    format!("WireGuard on UDP port {}{mtu}", status.port)
 }
 
 /// Returns the notice before a running cluster is switched.

@@ -2,7 +2,7 @@
 
 use super::quote;
 use docker_core::{task, times::rfc3339_nanos};
-use proto::wire::{LogLine, Task, log_line::Stream};
+use proto::wire::{LogLine, LogSource, Task, log_line::Stream};
 use std::collections::BTreeMap;
 
 /// How lines are headed.
@@ -45,14 +45,26 @@ impl Composer {
 
     /// Learns what to call a task.
     pub fn learn(&mut self, task: &Task, hostnames: &BTreeMap<&str, &str>) {
-        let mut head = task::name(task, self.style.resolve);
+        let hostname = hostnames.get(task.node_id.as_str()).copied();
+        self.add_head(task::name(task, self.style.resolve), &task.id, &task.node_id, hostname);
+    }
+
+    /// Records the prefix of a task from a search result.
+    pub fn learn_source(&mut self, source: &LogSource) {
+        let service = if self.style.resolve { &source.service_name } else { &source.service_id };
+        let slot = if source.is_global { source.node_id.clone() } else { source.slot.to_string() };
+        let name = format!("{}.{slot}", quote::one_line(service));
+        self.add_head(name, &source.task_id, &source.node_id, Some(source.hostname.as_str()));
+    }
+
+    fn add_head(&mut self, mut head: String, task_id: &str, node_id: &str, hostname: Option<&str>) {
         if self.style.task_ids {
-            head += &format!(".{}", quote::id(&task.id, self.style.shorten));
+            head += &format!(".{}", quote::id(task_id, self.style.shorten));
         }
-        let node = hostnames.get(task.node_id.as_str()).filter(|_| self.style.resolve);
-        head += &format!("@{}", node.copied().unwrap_or(&quote::id(&task.node_id, self.style.shorten)));
+        let node = hostname.filter(|_| self.style.resolve);
+        head += &format!("@{}", node.unwrap_or(&quote::id(node_id, self.style.shorten)));
         self.width = self.width.max(head.chars().count());
-        self.heads.insert(task.id.clone(), head);
+        self.heads.insert(task_id.to_owned(), head);
     }
 
     /// What a task is called, as far as that is known.
@@ -142,6 +154,27 @@ mod tests {
         let composer = composer(PLAIN);
         assert_eq!(composer.head(&fixtures::id("taska")), "web.1.taska0000000@host-1");
         assert_eq!(composer.head(&fixtures::id("gone")), "task gone00000000");
+    }
+
+    #[test]
+    fn a_search_result_has_the_same_prefix_as_its_task() {
+        let head = |slot, is_global| {
+            let source = LogSource {
+                task_id: fixtures::id("taska"),
+                service_name: "web".into(),
+                slot,
+                is_global,
+                node_id: "node1".into(),
+                hostname: "host-1".into(),
+                ..Default::default()
+            };
+            let mut composer = Composer::new(PLAIN);
+            composer.learn_source(&source);
+            composer.head(&source.task_id)
+        };
+        assert_eq!(head(1, false), composer(PLAIN).head(&fixtures::id("taska")));
+        assert_eq!(head(0, false), "web.0.taska0000000@host-1");
+        assert_eq!(head(0, true), "web.node1.taska0000000@host-1");
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! What people and programs see: pure functions from wire messages to text.
 
+pub mod access_log;
+pub mod alerts;
 pub mod audit;
 pub mod backups;
 pub mod build_cache;
@@ -25,6 +27,7 @@ pub mod jobs;
 pub mod join_tokens;
 pub mod json;
 pub mod listing;
+pub mod load_history;
 pub mod logs;
 pub mod moves;
 pub mod network_check;
@@ -52,7 +55,6 @@ pub mod stack_verdict;
 pub mod stacks;
 pub mod start_first;
 pub mod stats;
-pub mod status;
 pub mod table;
 pub mod tasks;
 pub mod template;

@@ -1,5 +1,7 @@
 //! Texts shortened and quoted for a table.
 
+pub use health::wording::one_line;
+
 /// Characters of a shortened id, as docker has it.
 pub const SHORT_ID_CHARS: usize = 12;
 
@@ -58,14 +60,6 @@ fn escape(text: &str, is_kept: impl Fn(char) -> bool) -> String {
         }
     }
     escaped
-}
-
-/// The text on one line and without control characters, so that it can't move the cursor.
-pub fn one_line(text: &str) -> String {
-    text.split_whitespace()
-        .map(|word| word.chars().filter(|c| !c.is_control()).collect::<String>())
-        .collect::<Vec<_>>()
-        .join(" ")
 }
 
 /// The word with its first letter in capitals.

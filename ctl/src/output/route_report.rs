@@ -1,17 +1,16 @@
 //! The end of a deployment: the URL of each route, or the reason why it is not served yet.
 
 use super::{certificates, routes};
+pub use health::wording::missing_proxies;
+use health::wording::{ACCEPT_TERMS, certificates_of, why_skipped};
 use proto::{
-    model::edge::{DEFAULT_ACME_DIRECTORY, EDGE_SERVICE},
+    model::edge::DEFAULT_ACME_DIRECTORY,
     wire::{
-        ListRoutesResponse, ListedRoute, Service, SiteCertificate, SkippedRouter,
+        ListRoutesResponse, ListedRoute, Service, SiteCertificate,
         site_certificate::{Source, State},
     },
 };
 use std::collections::BTreeSet;
-
-/// The command that accepts the CA's terms of service.
-pub const ACCEPT_TERMS: &str = "shoal swarm update --acme-accept-terms";
 
 const INTERNAL_CA_HINT: &str = "Clients must trust the cluster's internal CA. Save its certificate with: \
                                 shoal cert ca > shoal-ca.pem";
@@ -37,28 +36,9 @@ pub fn is_pending(listed: &ListRoutesResponse) -> bool {
     missing_proxies(listed).is_some() || certificates_of(listed).any(|it| it.state() == State::Pending)
 }
 
-/// Describes the proxies that are needed and not running.
-pub fn missing_proxies(listed: &ListRoutesResponse) -> Option<String> {
-    let (running, desired) = (listed.proxies_running, listed.proxies_desired);
-    let tasks = format!("see 'shoal service ps --no-trunc {EDGE_SERVICE}'");
-    match (running, desired) {
-        _ if listed.routes.is_empty() => None,
-        (0, 0) => Some(format!("no proxy is running; {tasks}, and check --edge-constraint in 'shoal info'")),
-        (0, _) => Some(format!("no proxy is running; {tasks}")),
-        _ if running < desired => Some(format!("only {running} of {desired} proxies are running; {tasks}")),
-        _ => None,
-    }
-}
-
 /// Returns a warning for each router or route that is not served.
 pub fn skipped(listed: &ListRoutesResponse) -> impl Iterator<Item = String> {
     listed.skipped.iter().map(|router| format!("service {}: {}", router.service, why_skipped(router)))
-}
-
-/// Describes a skipped router. A route that lost a conflict is listed in the same way, by its address.
-pub fn why_skipped(skipped: &SkippedRouter) -> String {
-    let kind = if skipped.router.contains(['.', '/']) { "route" } else { "Traefik router" };
-    format!("{kind} {} is not served: {}", skipped.router, skipped.reason)
 }
 
 /// Returns the last lines of a deployment.
@@ -77,11 +57,6 @@ pub fn terms_only(listed: &ListRoutesResponse, now_ms: i64) -> Vec<String> {
     let mut lines = distinct(blocked.filter_map(|certificate| without_certificate(certificate, now_ms)));
     lines.extend(terms_notice(listed));
     lines
-}
-
-/// Returns the certificate of each route that has TLS.
-pub fn certificates_of(listed: &ListRoutesResponse) -> impl Iterator<Item = &SiteCertificate> {
-    listed.routes.iter().filter_map(|route| route.certificate.as_ref())
 }
 
 fn line(listed: &ListedRoute, no_proxy: Option<&str>, now_ms: i64) -> Option<String> {
@@ -146,6 +121,7 @@ fn distinct(lines: impl Iterator<Item = String>) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::output::fixtures::{self, NOW_MS, listed_route, route_list};
+    use proto::wire::SkippedRouter;
 
     #[test]
     fn each_served_route_has_its_url() {

@@ -7,13 +7,13 @@ use super::{
 use docker_core::filters::Filters;
 use docker_core::matching;
 use docker_core::{
-    task::{desired, made_room, name, service_name},
+    task::{desired, name, service_name},
     words,
 };
 use gotmpl::Value;
+pub use health::task_reason as reason;
 use proto::{
-    legacy_errors::wire_task_reason,
-    model::{Problems, TaskReason},
+    model::Problems,
     wire::{DesiredState, Node, Task, TaskState, TaskStatus},
 };
 use std::{cmp::Reverse, collections::BTreeMap};
@@ -110,27 +110,6 @@ pub fn status(task: &Task) -> TaskStatus {
     task.status.clone().unwrap_or_default()
 }
 
-/// Why a task failed, for whom it made room, why it still waits for a node, its image or another task there, or why it gets no
-/// connections; empty if there is nothing to say.
-pub fn reason(task: &Task) -> String {
-    let status = status(task);
-    let waits = match wire_task_reason(&status) {
-        Some(TaskReason::PullingImage) => task.desired() <= DesiredState::Running,
-        Some(TaskReason::WaitingForTask | TaskReason::NotListening) => {
-            task.desired() == DesiredState::Running
-        }
-        _ => status.state() == TaskState::Pending && task.desired() <= DesiredState::Running,
-    };
-    let started = (TaskState::Starting..=TaskState::Running).contains(&status.state());
-    let unready = status.health.filter(|health| started && !health.ready).map(|health| health.message);
-    match unready {
-        Some(message) => message,
-        None if status.error.is_empty() && waits => status.message,
-        None if status.error.is_empty() => made_room(task).unwrap_or_default(),
-        None => status.error,
-    }
-}
-
 /// The tasks that are wanted and do not run, or get no connections, and why.
 pub fn waiting(tasks: &[Task]) -> Vec<(String, String)> {
     let is_wanted = |task: &&Task| task.desired() <= DesiredState::Running;
@@ -197,7 +176,7 @@ mod tests {
         listing::{Format, render},
     };
     use crate::parse::filters;
-    use proto::wire::Preemptor;
+    use proto::{model::TaskReason, wire::Preemptor};
 
     fn history() -> Vec<Task> {
         let mut failed = fixtures::task("taskold", "1", TaskState::Failed);

@@ -1,6 +1,7 @@
 //! What people type in option values: each form is read by a pure function that says what would be
 //! right when it is wrong.
 
+pub mod alert_thresholds;
 pub mod attachment;
 pub mod build;
 pub mod choice;

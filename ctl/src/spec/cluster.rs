@@ -6,7 +6,7 @@ use crate::{
     parse::{bytes, duration, external_ca, number},
 };
 use proto::{
-    model::{ClusterSpec, PlacementStrategy, Problems, permission::parse_permissions},
+    model::{ClusterSpec, PlacementStrategy, Problems, log::LogRetention, permission::parse_permissions},
     wire::{self, ExternalCas},
 };
 
@@ -50,6 +50,10 @@ pub fn set_cluster(args: &ClusterArgs, spec: &mut wire::ClusterSpec, problems: &
     }
     if let Some(count) = given(problems, "--backups-kept", &args.backups_kept, number::count) {
         spec.backups_kept = Some(count);
+    }
+    let current = spec.log_retention.map(LogRetention::from).unwrap_or_default();
+    if let Some(limits) = given(problems, "--log-retention", &args.log_retention, |it| current.updated(it)) {
+        spec.log_retention = Some(limits.into());
     }
     if !args.external_cas.is_empty() {
         let read = external_ca::parse_all(&args.external_cas, |path| compose::text::read(path));

@@ -1,5 +1,6 @@
 //! Tests of the `shoal` binary against a fake daemon.
 
+mod alerts;
 mod builds;
 mod commands;
 mod completion;

@@ -4,6 +4,8 @@ import "./clipboard.js";
 import { announceLogout, connect } from "./live.js";
 
 const FILTER_DELAY_MS = 200;
+// A log search runs on every node.
+const SEARCH_DELAY_MS = 600;
 const TOAST_MS = 6000;
 
 const byId = (id) => document.getElementById(id);
@@ -17,11 +19,13 @@ function on(type, selector, handle) {
   });
 }
 
-function applyFilter(text) {
+function applyFilters() {
   const url = new URL(location);
   url.searchParams.delete("page");
-  if (text) url.searchParams.set("q", text);
-  else url.searchParams.delete("q");
+  for (const { value, dataset } of document.querySelectorAll("[data-parameter]")) {
+    if (value) url.searchParams.set(dataset.parameter, value);
+    else url.searchParams.delete(dataset.parameter);
+  }
   history.replaceState(null, "", url);
   connect();
 }
@@ -36,9 +40,9 @@ on("click", "#menu", (menu) => (menu.ariaExpanded = String(menu.ariaExpanded !==
 on("click", "[data-close]", () => dialog.close());
 on("submit", "#logout", announceLogout);
 
-on("input", "#filter", (input) => {
+on("input", "[data-parameter]", () => {
   clearTimeout(filterTimer);
-  filterTimer = setTimeout(() => applyFilter(input.value), FILTER_DELAY_MS);
+  filterTimer = setTimeout(applyFilters, byId("log") ? SEARCH_DELAY_MS : FILTER_DELAY_MS);
 });
 
 on("input", "#replicas", (input) => {

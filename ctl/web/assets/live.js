@@ -1,6 +1,6 @@
 // The page's stream of server-sent events. The page counts as live only while the stream confirms it.
 
-import { appendLines, restartLog } from "./logs.js";
+import { appendLines, restartLog, showSummary } from "./logs.js";
 
 // The server sends an event at least every 17 s, and every 9 s while the page is live.
 const SILENCE_MS = { live: 12000, connecting: 12000, stale: 20000 };
@@ -24,6 +24,7 @@ const handlers = {
   stale: (reason) => setState("stale", reason),
   rejected: retryBecause,
   logs: appendLines,
+  summary: showSummary,
   logout() {
     disconnect();
     location.assign(`/login?${new URLSearchParams({ next: relativeUrl() })}`);

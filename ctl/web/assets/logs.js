@@ -10,8 +10,17 @@ let isRestarted = false;
 // Prepares for a new stream, which repeats the end of the log. With the same filter, the old lines stay until then.
 export function restartLog() {
   isRestarted = true;
-  if (shownQuery !== location.search) byId("log")?.replaceChildren();
+  if (shownQuery !== location.search) {
+    byId("log")?.replaceChildren();
+    showSummary("");
+  }
   shownQuery = location.search;
+}
+
+// Shows the number of lines and what they lack, which the server has escaped.
+export function showSummary(html) {
+  const summary = byId("log-summary");
+  if (summary) summary.innerHTML = html;
 }
 
 // Merges sorted lines, which the server has escaped, into the log by time.

@@ -2,9 +2,11 @@
 
 use futures::future::BoxFuture;
 use proto::wire::{
-    access_client::AccessClient, builds_client::BuildsClient, cluster_images_client::ClusterImagesClient,
-    containers_client::ContainersClient, control_client::ControlClient, ingress_client::IngressClient,
-    inventory_client::InventoryClient, volume_backups_client::VolumeBackupsClient, *,
+    access_client::AccessClient, alerts_client::AlertsClient, builds_client::BuildsClient,
+    cluster_images_client::ClusterImagesClient, containers_client::ContainersClient,
+    control_client::ControlClient, ingress_client::IngressClient, inventory_client::InventoryClient,
+    log_search_client::LogSearchClient, monitoring_client::MonitoringClient,
+    volume_backups_client::VolumeBackupsClient, *,
 };
 use std::error::Error;
 use tokio_stream::wrappers::ReceiverStream;
@@ -32,6 +34,9 @@ rpcs! {
         list_users(ListUsersRequest) -> ListUsersResponse;
         read_audit(ReadAuditRequest) -> Streaming<AuditRecords>;
         remove_user(RemoveUserRequest) -> RemoveUserResponse;
+    }
+    AlertsClient {
+        list_alerts(ListAlertsRequest) -> ListAlertsResponse;
     }
     BuildsClient {
         list_build_cache(ListBuildCacheRequest) -> ListBuildCacheResponse;
@@ -80,6 +85,13 @@ rpcs! {
         get_service_counters(GetServiceCountersRequest) -> GetServiceCountersResponse;
         list_allocations(ListAllocationsRequest) -> ListAllocationsResponse;
         list_cluster_volumes(ListClusterVolumesRequest) -> ListClusterVolumesResponse;
+    }
+    LogSearchClient {
+        search_logs(SearchLogsRequest) -> Streaming<LogBatch>;
+    }
+    MonitoringClient {
+        get_health_signals(GetHealthSignalsRequest) -> HealthSignals;
+        get_load_history(LoadHistoryRequest) -> LoadHistory;
     }
     VolumeBackupsClient {
         list_volume_backups(ListVolumeBackupsRequest) -> ListVolumeBackupsResponse;

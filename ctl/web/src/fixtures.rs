@@ -1,43 +1,15 @@
 //! Sample values for tests.
 
-use crate::{
-    caller::Caller,
-    page::Page,
-    params::Params,
-    ui::Context,
-    wording::{BackupProblem, HealthCheck, Wording},
-};
+use crate::{caller::Caller, page::Page, params::Params, ui::Context, wording::Wording};
 use proptest::test_runner::{Config, RngSeed};
-use proto::wire::{
-    Level, ListVolumeBackupsResponse, NodeFit, Service, ServiceSpec, Task, VolumeBackupStatus,
-};
+use proto::wire::{Incident, Level, NodeFit, Service, ServiceSpec};
 use std::sync::Arc;
-use tonic::{Status, transport::Channel};
 
 pub const SCRIPT: &str = "\"><script>alert(1)</script>";
 
 struct Verbatim;
 
-#[tonic::async_trait]
 impl Wording for Verbatim {
-    async fn health(&self, _: Channel) -> Result<Vec<HealthCheck>, Status> {
-        Ok(Vec::new())
-    }
-
-    fn backup_problem(
-        &self,
-        _: &ListVolumeBackupsResponse,
-        volume: &VolumeBackupStatus,
-        _: bool,
-    ) -> Option<BackupProblem> {
-        let command = Some(format!("shoal volume restore {}", volume.name));
-        volume.is_unreachable.then(|| BackupProblem { reason: volume.error.clone(), command })
-    }
-
-    fn task_reason(&self, task: &Task) -> String {
-        task.status.clone().unwrap_or_default().message
-    }
-
     fn fit_reason(&self, fit: &NodeFit) -> String {
         fit.reasons.join("; ")
     }
@@ -57,12 +29,25 @@ pub fn context(role: Level, query: &str) -> Context {
         params: Params::parse(query.as_bytes()),
         caller: Caller { name: "eve".into(), role, stacks: Vec::new() },
         now_ms: 0,
+        incidents: Vec::new(),
         wording: Arc::new(Verbatim),
     }
 }
 
 pub fn service(name: &str) -> Service {
     Service { spec: Some(ServiceSpec { name: name.into(), ..Default::default() }), ..Default::default() }
+}
+
+pub fn incident(kind: &str, name: &str) -> Incident {
+    Incident {
+        subject: format!("{kind}/{name}"),
+        name: name.into(),
+        reason: "down".into(),
+        command: format!("shoal {kind} ps {name}"),
+        is_critical: true,
+        page: format!("{kind}s/{name}"),
+        ..Default::default()
+    }
 }
 
 /// Returns the text of markup, with one space in place of tags.

@@ -12,6 +12,8 @@ pub mod compose;
 mod fixtures;
 mod http;
 mod live;
+mod load;
+mod log_query;
 mod objects;
 mod page;
 mod pages;

@@ -1,5 +1,6 @@
 //! The pages and their URLs, which are relative to the dashboard's base path.
 
+use crate::log_query::LogTarget;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
@@ -7,16 +8,20 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Page {
     Overview,
+    Alerts,
     Services,
     Service(String, ServiceTab),
     Task(String, TaskTab),
     Stacks,
     Stack(String),
+    StackLogs(String),
     Deploy,
     Jobs,
     Nodes,
     Node(String),
     Routes,
+    /// The routes of a host.
+    Route(String, RouteTab),
     Certificates,
     Networks,
     Volumes,
@@ -45,6 +50,18 @@ pub enum TaskTab {
     Terminal,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RouteTab {
+    Overview,
+    Requests,
+}
+
+impl RouteTab {
+    /// Each tab with its path suffix and title.
+    pub const ALL: [(Self, &'static str, &'static str); 2] =
+        [(Self::Overview, "", "Overview"), (Self::Requests, "/requests", "Requests")];
+}
+
 impl ServiceTab {
     /// Each tab with its path suffix and title.
     pub const ALL: [(Self, &'static str, &'static str); 5] = [
@@ -66,8 +83,9 @@ impl TaskTab {
 }
 
 /// Each page without an object, with its path and title.
-static FIXED: [(Page, &str, &str); 17] = [
+static FIXED: [(Page, &str, &str); 18] = [
     (Page::Overview, "", "Overview"),
+    (Page::Alerts, "alerts", "Alerts"),
     (Page::Services, "services", "Services"),
     (Page::Stacks, "stacks", "Stacks"),
     (Page::Deploy, "deploy", "Deploy a stack"),
@@ -99,6 +117,8 @@ impl Page {
             ("services", _) => Some(Self::Service(name, at_path(&ServiceTab::ALL, tab)?)),
             ("tasks", _) => Some(Self::Task(name, at_path(&TaskTab::ALL, tab)?)),
             ("stacks", "") => Some(Self::Stack(name)),
+            ("stacks", "/logs") => Some(Self::StackLogs(name)),
+            ("routes", _) => Some(Self::Route(name, at_path(&RouteTab::ALL, tab)?)),
             ("nodes", "") => Some(Self::Node(name)),
             _ => None,
         }
@@ -109,6 +129,8 @@ impl Page {
             Self::Service(name, tab) => ("services", name, path_of(&ServiceTab::ALL, tab)),
             Self::Task(id, tab) => ("tasks", id, path_of(&TaskTab::ALL, tab)),
             Self::Stack(name) => ("stacks", name, ""),
+            Self::StackLogs(name) => ("stacks", name, "/logs"),
+            Self::Route(host, tab) => ("routes", host, path_of(&RouteTab::ALL, tab)),
             Self::Node(id) => ("nodes", id, ""),
             Self::Overview => return "./".to_owned(),
             fixed => return path_of(&FIXED, fixed).to_owned(),
@@ -118,7 +140,7 @@ impl Page {
 
     pub fn title(&self) -> &str {
         match self {
-            Self::Service(name, _) | Self::Stack(name) => name,
+            Self::Service(name, _) | Self::Stack(name) | Self::StackLogs(name) | Self::Route(name, _) => name,
             Self::Task(..) => "Task",
             Self::Node(_) => "Node",
             fixed => FIXED.iter().find(|(page, ..)| page == fixed).map_or("", |(.., title)| title),
@@ -129,16 +151,21 @@ impl Page {
     pub fn section(&self) -> Self {
         match self {
             Self::Service(..) | Self::Task(..) => Self::Services,
-            Self::Stack(_) | Self::Deploy => Self::Stacks,
+            Self::Stack(_) | Self::StackLogs(_) | Self::Deploy => Self::Stacks,
+            Self::Route(..) => Self::Routes,
             Self::Node(_) => Self::Nodes,
             other => other.clone(),
         }
     }
 
-    /// Returns the service or task whose logs the page shows.
-    pub fn log_target(&self) -> Option<&str> {
-        match self {
-            Self::Service(target, ServiceTab::Logs) | Self::Task(target, TaskTab::Logs) => Some(target),
+    /// Returns the object whose logs the page shows.
+    pub fn log_target(&self) -> Option<LogTarget> {
+        match self.clone() {
+            Self::Service(name, ServiceTab::Logs) | Self::Task(name, TaskTab::Logs) => {
+                Some(LogTarget::Service(name))
+            }
+            Self::StackLogs(name) => Some(LogTarget::Stack(name)),
+            Self::Route(host, RouteTab::Requests) => Some(LogTarget::Requests(host)),
             _ => None,
         }
     }
@@ -161,7 +188,9 @@ mod tests {
 
         #[test]
         fn any_name_survives_its_url(name in ".{1,20}", tab in 0..5usize) {
-            for page in [Page::Service(name.clone(), ServiceTab::ALL[tab].0), Page::Stack(name)] {
+            let service = Page::Service(name.clone(), ServiceTab::ALL[tab].0);
+            let route = Page::Route(name.clone(), RouteTab::ALL[tab % 2].0);
+            for page in [service, route, Page::StackLogs(name.clone()), Page::Stack(name)] {
                 assert_eq!(Page::parse(&page.url()), Some(page));
             }
         }

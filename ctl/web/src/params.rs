@@ -38,7 +38,7 @@ impl Params {
 
     /// Returns the filter in the parameter `q`.
     pub fn filter(&self) -> Filter {
-        Filter(self.get("q").split_whitespace().map(str::to_lowercase).collect())
+        Filter::new(self.get("q"))
     }
 }
 
@@ -46,6 +46,10 @@ impl Params {
 pub struct Filter(Vec<String>);
 
 impl Filter {
+    pub fn new(words: &str) -> Self {
+        Self(words.split_whitespace().map(str::to_lowercase).collect())
+    }
+
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

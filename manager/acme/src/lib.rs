@@ -18,3 +18,4 @@ pub use chain::{ChainError, check_ca_pem, check_certificate};
 pub use external_account::{EabKeyError, check_eab_key};
 pub use internal_ca::{SigningError, new_internal_ca};
 pub use leader::{CommitError, Leader, run};
+pub use transport::{client_builder, parse_retry_after};

@@ -3,7 +3,10 @@
 //! The library's errors have neither the status nor `Retry-After`, so those of the last response are kept here. Each job has its own
 //! transport, and sends one request at a time.
 
-use crate::{chain::add_roots, job::Stop};
+use crate::{
+    chain::{ChainError, add_roots},
+    job::Stop,
+};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{
@@ -14,7 +17,7 @@ use http_body_util::BodyExt;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient, Problem};
 use manager_core::certificates::{FailureCause, FailureKind};
 use proto::{error_chain::Chain, http_proxy::ProxyConfig, model::AcmeSpec};
-use reqwest::{Client, Proxy, redirect::Policy};
+use reqwest::{Client, ClientBuilder, Proxy, redirect::Policy};
 use rustls::{ClientConfig, RootCertStore};
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -121,28 +124,31 @@ impl HttpClient for Transport {
     }
 }
 
-/// Reads the system's roots from the disk.
-fn client(ca_pem: Option<&str>) -> Result<Client, String> {
+/// Configures a client that uses the daemon's proxy, follows no redirects, and trusts `ca_pem` in addition to the
+/// system's roots, which it reads from the disk.
+pub fn client_builder(ca_pem: Option<&str>) -> Result<ClientBuilder, ChainError> {
     // A node without system roots can still use a private CA.
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     if let Some(pem) = ca_pem {
-        add_roots(&mut roots, pem).map_err(|error| format!("cannot use --acme-ca: {error}"))?;
+        add_roots(&mut roots, pem)?;
     }
     let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
-        .map_err(|error| format!("cannot create the ACME client: {error}"))?
+        .expect("ring supports the default versions")
         .with_root_certificates(roots)
         .with_no_client_auth();
     let proxy = Proxy::custom(|url| {
         ProxyConfig::of_process().proxy_for(url.scheme(), url.host_str()?, url.port_or_known_default()?)
     });
-    // A request is signed for its URL, so it cannot follow a redirect.
-    Client::builder()
-        .tls_backend_preconfigured(tls)
+    // An ACME request is signed for its URL, so it cannot follow a redirect.
+    Ok(Client::builder().tls_backend_preconfigured(tls).redirect(Policy::none()).proxy(proxy))
+}
+
+fn client(ca_pem: Option<&str>) -> Result<Client, String> {
+    client_builder(ca_pem)
+        .map_err(|error| format!("cannot use --acme-ca: {error}"))?
         .https_only(true)
-        .redirect(Policy::none())
-        .proxy(proxy)
         .connect_timeout(CONNECT_TIMEOUT)
         .timeout(REQUEST_TIMEOUT)
         .user_agent(concat!("shoal/", env!("CARGO_PKG_VERSION"), " instant-acme"))
@@ -168,7 +174,7 @@ fn has_invalid_nonce_url(body: &[u8]) -> bool {
 }
 
 /// Parses seconds or an HTTP date (RFC 9110, 10.2.3).
-fn parse_retry_after(value: &HeaderValue, now: SystemTime) -> Option<Duration> {
+pub fn parse_retry_after(value: &HeaderValue, now: SystemTime) -> Option<Duration> {
     let text = value.to_str().ok()?.trim();
     let delay = match text.parse() {
         Ok(seconds) => Duration::from_secs(seconds),

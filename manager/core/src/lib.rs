@@ -16,6 +16,7 @@
 //! | [`scheduler`] | which node a task goes to, or why to none |
 //! | [`volumes`] | where data is, and where tasks must run to find it |
 //! | [`backups`] | snapshots, restores and moves of volumes |
+//! | [`alerts`] | when an incident fires and resolves, and which channels are notified |
 //! | [`rebalancer`] | which tasks move to another node |
 //! | [`autoscaler`] | how many replicas a service needs |
 //! | [`cron`] | when a scheduled job runs |
@@ -34,8 +35,10 @@
 //! | [`cluster`] | membership, elections, certificates, backups, feature levels |
 //! | [`events`] | the events between two states |
 //! | [`log_positions`] | where an interrupted log stream resumes |
+//! | [`log_search`] | the inputs and the merge of a log search |
 //! | `moment` | how long to wait from a timestamp that a fast clock wrote |
 
+pub mod alerts;
 pub mod allocator;
 mod amounts;
 pub mod authz;
@@ -54,6 +57,7 @@ pub mod images;
 pub mod ipam;
 pub mod liveness;
 pub mod log_positions;
+pub mod log_search;
 mod moment;
 pub mod networks;
 pub mod orchestrator;

@@ -77,6 +77,7 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
     ) -> Result<Response<wire::ListVolumeBackupsResponse>, Status> {
         let (author, state) = (author_of(&request)?, self.state().await?);
         let mut listed = backups::list(&state, author.person.as_ref(), request.get_ref(), Clock::wall());
+        self.backups.volumes.sizes.fill(&mut listed.volumes);
         for operation in &mut listed.operations {
             self.backups.add_progress(operation);
         }

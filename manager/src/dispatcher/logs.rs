@@ -1,6 +1,6 @@
 //! Relays logs from the nodes that store them to their readers.
 
-use super::{hub::Hub, network_questions::PATIENCE};
+use super::{hub::Hub, log_subscription::LogSubscriptions, network_questions::PATIENCE};
 use crate::clock::RandomIds;
 use futures::Stream;
 use proto::{
@@ -32,6 +32,8 @@ const LOST: &str = "its log may be incomplete: the connection to the node was lo
 #[derive(Clone, Default)]
 pub struct LogBroker {
     demands: Arc<Mutex<BTreeMap<String, Demand>>>,
+    /// The subscriptions of searches.
+    pub searches: LogSubscriptions,
 }
 
 /// One reader's subscription to tasks of one node.
@@ -105,7 +107,7 @@ impl LogBroker {
             demand_id: id.to_owned(),
             task_ids: tasks.iter().map(ToString::to_string).collect(),
             options: Some(options),
-            cancel: false,
+            ..LogDemand::default()
         };
         // Registered first, because the node may respond at once.
         let open = Demand { node, session, tasks: tasks.to_vec(), reader: reader.clone(), has_begun: false };

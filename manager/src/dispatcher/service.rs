@@ -116,9 +116,12 @@ impl dispatcher_server::Dispatcher for DispatcherService {
     ) -> Result<Response<PublishLogsResponse>, Status> {
         let node = caller_node(&request)?;
         let mut messages = request.into_inner();
-        let Some(PublishLogsRequest { demand_id, mut chunk }) = messages.message().await? else {
+        let Some(PublishLogsRequest { demand_id, mut chunk, .. }) = messages.message().await? else {
             return Err(Status::invalid_argument("the first message must identify the subscription"));
         };
+        if self.logs.searches.relay(node, &demand_id, &mut messages).await {
+            return Ok(Response::new(PublishLogsResponse {}));
+        }
         let part = self.logs.part(demand_id.clone(), node);
         loop {
             if let Some(chunk) = chunk.take()

@@ -353,6 +353,7 @@ fn managers_to_tell(state: &State, role: Role, sent: &mut Sent) -> Option<Kind> 
         role: wire::Role::from(role).into(),
         roots_pem: state.cluster().map(|cluster| cluster.trusted_roots()).unwrap_or_default(),
         node_access: state.cluster().is_some_and(|cluster| cluster.spec.node_access),
+        log_retention: state.cluster().map(|cluster| cluster.spec.log_retention.into()),
     };
     (sent.managers.as_ref() != Some(&managers)).then(|| {
         sent.managers = Some(managers.clone());

@@ -1,6 +1,6 @@
 //! Updates the volume records from the nodes' reports.
 
-use super::{NodeQueries, QUERY_TIMEOUT, QueryError};
+use super::{NodeQueries, QUERY_TIMEOUT, QueryError, VolumeSizes};
 use crate::consensus::store::{ProposeError, Store};
 use manager_core::volumes::{self, Contents, Observation, is_host_path};
 use proto::{
@@ -17,6 +17,8 @@ pub struct VolumeRefresh {
     pub store: Store,
     /// The client for the nodes.
     pub queries: NodeQueries,
+    /// The sizes in the reports.
+    pub(crate) sizes: VolumeSizes,
 }
 
 /// The outcome of a refresh.
@@ -51,7 +53,8 @@ impl VolumeRefresh {
         let mut batch = Vec::new();
         for (node, outcome) in self.queries.query_all(queries, QUERY_TIMEOUT).await {
             match outcome {
-                Ok(result) => batch.extend(result.data.map(|report| {
+                Ok(result) => batch.extend(result.data.map(|mut report| {
+                    self.sizes.record(node, std::mem::take(&mut report.size_bytes));
                     let (probed, found) = observations(report, paths);
                     volumes::observe(&self.store.latest(), node, as_of, &probed, found)
                 })),
@@ -125,6 +128,7 @@ mod tests {
         let report = DataReport {
             volumes: vec![VolumeReport { name: "db".into(), contents: 99, ..Default::default() }],
             host_paths: paths.map(|(path, contents)| (path.to_owned(), i32::from(contents))).into(),
+            ..Default::default()
         };
         let requested = ["/empty", "/missing", "/hung", "/omitted"].map(String::from).into();
         let (probed, found) = observations(report, &requested);

@@ -7,6 +7,7 @@ use crate::{
     model::{
         Cluster, ClusterSpec, Constraint, Problems,
         field_path::{self as field, Field},
+        log::LogRetention,
         permission::parse_permissions,
     },
     wire,
@@ -52,7 +53,20 @@ impl From<&ClusterSpec> for wire::ClusterSpec {
             }),
             edge: Some((&spec.edge).into()),
             data_path: Some((&spec.data_path).into()),
+            log_retention: Some(spec.log_retention.into()),
         }
+    }
+}
+
+impl From<LogRetention> for wire::LogRetention {
+    fn from(retention: LogRetention) -> Self {
+        Self { max_age_ms: retention.max_age_ms, max_bytes: retention.max_bytes }
+    }
+}
+
+impl From<wire::LogRetention> for LogRetention {
+    fn from(retention: wire::LogRetention) -> Self {
+        Self { max_age_ms: retention.max_age_ms, max_bytes: retention.max_bytes }
     }
 }
 
@@ -68,6 +82,7 @@ impl wire::ClusterSpec {
         self.build_constraints = self.build_constraints.or(present.build_constraints);
         self.edge = self.edge.or(present.edge);
         self.data_path = self.data_path.or(present.data_path);
+        self.log_retention = self.log_retention.or(present.log_retention);
         self.try_into()
     }
 }
@@ -151,6 +166,7 @@ impl TryFrom<wire::ClusterSpec> for ClusterSpec {
             ),
             edge: edge_spec::read(wire.edge.unwrap_or_default(), &mut problems),
             data_path: data_path::read(wire.data_path.unwrap_or_default(), &mut problems),
+            log_retention: wire.log_retention.map(LogRetention::from).unwrap_or_default(),
         };
         if !(1..=BACKUPS_KEPT_MAX).contains(&spec.backups_kept) {
             let kept = spec.backups_kept;
@@ -218,6 +234,7 @@ mod tests {
         let present = ClusterSpec {
             replace_managers_after: Duration::from_secs(60),
             external_cas: vec![ca],
+            log_retention: LogRetention { max_age_ms: 1, max_bytes: 2 },
             build_constraints: vec!["node.role==worker".parse().unwrap()],
             ..ClusterSpec::default()
         };

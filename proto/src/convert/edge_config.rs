@@ -4,7 +4,7 @@ use super::error::{WireError, present, well_formed};
 use crate::{
     model::{
         BasicAuth, BuiltinServer, Challenge, ChallengeKind, EdgeCanary, EdgeOptions, EdgeRoute, EdgeService,
-        EdgeSite, KeyedChain, PayloadName, Route, RouteTarget,
+        EdgeSite, KeyedChain, PayloadName, Route, RouteOwner, RouteTarget,
     },
     wire,
 };
@@ -74,7 +74,8 @@ impl From<&EdgeRoute> for wire::EdgeRoute {
             RouteTarget::Builtin(_) => String::new(),
         };
         let dashboard = route.target == RouteTarget::Builtin(BuiltinServer::Dashboard);
-        wire::EdgeRoute { route: Some((&route.route).into()), service_id, dashboard }
+        let RouteOwner { service: service_name, stack } = route.owner.clone();
+        wire::EdgeRoute { route: Some((&route.route).into()), service_id, dashboard, service_name, stack }
     }
 }
 
@@ -90,7 +91,8 @@ impl TryFrom<wire::EdgeRoute> for EdgeRoute {
             "" => RouteTarget::Builtin(BuiltinServer::Registry),
             id => RouteTarget::Service(well_formed("service_id", id.parse())?),
         };
-        Ok(EdgeRoute { route: Route { basic_auth, ..well_formed("route", Route::try_from(route))? }, target })
+        let route = Route { basic_auth, ..well_formed("route", Route::try_from(route))? };
+        Ok(EdgeRoute { route, target, owner: RouteOwner { service: wire.service_name, stack: wire.stack } })
     }
 }
 
@@ -156,7 +158,11 @@ mod tests {
     #[test]
     fn a_route_without_users_still_requires_authentication() {
         let route = Route { basic_auth: Some(BasicAuth::default()), ..testing::sample(testing::route()) };
-        let route = EdgeRoute { route, target: RouteTarget::Builtin(BuiltinServer::Registry) };
+        let route = EdgeRoute {
+            route,
+            owner: RouteOwner::default(),
+            target: RouteTarget::Builtin(BuiltinServer::Registry),
+        };
         assert_eq!(EdgeRoute::try_from(wire::EdgeRoute::from(&route)).unwrap(), route);
     }
 

@@ -5,6 +5,7 @@ use super::{
     LimitedJoinToken, Lock, NodeId, Permission, PersonId, PlacementStrategy, Rebalance, RootRotation,
     SharedLogin, Timestamp, User,
     backups::{BACKUP_INTERVAL, BACKUPS_KEPT},
+    log::LogRetention,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -229,6 +230,9 @@ pub struct ClusterSpec {
     /// Settings for container traffic between nodes.
     #[serde(default, skip_serializing_if = "DataPathSpec::is_default")]
     pub data_path: DataPathSpec,
+    /// The limits of each node's log archive.
+    #[serde(default, skip_serializing_if = "LogRetention::is_default")]
+    pub log_retention: LogRetention,
 }
 
 fn audit_bytes() -> u64 {
@@ -265,6 +269,7 @@ impl Default for ClusterSpec {
             build_constraints: Vec::new(),
             edge: EdgeSpec::default(),
             data_path: DataPathSpec::default(),
+            log_retention: LogRetention::default(),
         }
     }
 }

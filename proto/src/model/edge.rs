@@ -108,6 +108,17 @@ pub struct EdgeRoute {
     pub route: Route,
     /// The destination.
     pub target: RouteTarget,
+    /// The names that its requests are logged with.
+    pub owner: RouteOwner,
+}
+
+/// The names of a route's service. They are empty for a built-in server, and under an older leader.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RouteOwner {
+    /// The service's name.
+    pub service: String,
+    /// Its stack, which decides who may read the requests.
+    pub stack: String,
 }
 
 /// The owner of a route.

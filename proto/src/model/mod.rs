@@ -1,7 +1,9 @@
 //! Checked types: once a value of one of these exists, it is well formed.
 
+pub mod access_log;
 pub mod address_pools;
 pub mod affinity;
+pub mod alert;
 pub mod alias;
 pub mod attached_container;
 pub mod autoscale;
@@ -33,6 +35,7 @@ pub mod io_limits;
 pub mod job;
 pub mod join_token;
 pub mod kernel_options;
+pub mod load;
 pub mod lock;
 pub mod log;
 pub mod mac_address;
@@ -107,7 +110,7 @@ pub use disk::{DiskCondition, Reclaimed};
 pub use dns_config::DnsConfig;
 pub use edge::{
     AcmeSpec, BuiltinServer, BuiltinSite, Challenge, ChallengeKind, EdgeCanary, EdgeOptions, EdgeRoute,
-    EdgeService, EdgeSite, EdgeSpec, ExternalAccount, KeyedChain, RouteTarget,
+    EdgeService, EdgeSite, EdgeSpec, ExternalAccount, KeyedChain, RouteOwner, RouteTarget,
 };
 pub use external_ca::ExternalCa;
 pub use extra_host::{ExtraHost, HostTarget};

@@ -48,6 +48,9 @@ pub struct Route {
     pub limits: RouteLimits,
     /// The Traefik router that it was translated from.
     pub traefik_router: Option<String>,
+    /// Whether its requests are omitted from the access log.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_access_log: bool,
 }
 
 /// The destination of a route's requests.
@@ -133,6 +136,7 @@ impl Route {
             sticky_cookie: None,
             limits: RouteLimits::default(),
             traefik_router: None,
+            no_access_log: false,
         }
     }
 

@@ -199,6 +199,7 @@ pub fn cluster_spec() -> impl Strategy<Value = ClusterSpec> {
                 },
                 edge: Default::default(),
                 data_path: Default::default(),
+                log_retention: Default::default(),
             },
         )
 }

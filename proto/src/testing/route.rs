@@ -4,7 +4,7 @@ use super::{id, service::service_spec, text};
 use crate::model::{
     AcmeSpec, BasicAuth, BuiltinServer, BuiltinSite, Challenge, ChallengeKind, EdgeCanary, EdgeOptions,
     EdgeRoute, EdgeService, EdgeSite, EdgeSpec, ExternalAccount, HostPattern, KeyedChain, PayloadName, Route,
-    RouteAction, RouteLimits, RouteProtocol, RouteTarget, RouteTls, ServiceSpec,
+    RouteAction, RouteLimits, RouteOwner, RouteProtocol, RouteTarget, RouteTls, ServiceSpec,
 };
 use ipnet::IpNet;
 use proptest::{collection, option, prelude::*, sample::select};
@@ -142,7 +142,11 @@ pub fn edge_site() -> impl Strategy<Value = EdgeSite> {
     (route(), target, option::of(certificate), option::of(challenge)).prop_map(
         |(route, target, certificate, challenge)| EdgeSite {
             host: route.host.clone(),
-            routes: vec![EdgeRoute { route, target }],
+            routes: vec![EdgeRoute {
+                route,
+                target,
+                owner: RouteOwner { service: "web".into(), stack: "shop".into() },
+            }],
             certificate,
             challenge,
         },

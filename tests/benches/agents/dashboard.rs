@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const PAGES: &str = "/ /services /services?q=many-7 /services/many-0 /services/many-0/logs \
     /services/many-0/placement /services/many-0/history /services/many-0/spec /tasks/TASK /nodes /nodes/agent-0 \
     /stacks /stacks/many /deploy /jobs /routes /certificates /networks /secrets /configs /images /builds /users \
-    /events /audit";
+    /events /audit /alerts";
 
 /// Prints the times of all pages, as root on the first manager.
 pub fn measure(cluster: &TestCluster) -> Result<()> {

@@ -269,6 +269,11 @@ impl TestCluster {
         self.shoal(&["swarm", "update", "--dispatcher-heartbeat", "30s"]).map(drop)
     }
 
+    /// Keeps this machine's disk, memory and CPU usage out of `status` and alerts.
+    pub fn ignore_machine_load(&self) -> Result<()> {
+        self.shoal(&["swarm", "update", "--alert-threshold", "disk=100,memory=100,cpu=100"]).map(drop)
+    }
+
     /// What a node answers to an HTTP request at one of its ports, asked from another node's network.
     pub fn http(&self, from: &str, node: &str, port: u16) -> Result<String> {
         let addr = (self.node(node).addr(), port).into();

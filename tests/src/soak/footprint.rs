@@ -37,7 +37,7 @@ pub enum Measure {
     Links,
     /// The node's cgroups.
     Cgroups,
-    /// The files in the node's directories, except for the replica store.
+    /// The files in the node's directories, except for the replica store, the log archive and the load history.
     Files,
     /// What these take of the disk, in KiB.
     Disk,
@@ -99,6 +99,11 @@ impl TestCluster {
         // A worker receives replicas when a manager is down, at any point of a run. The catalog bounds their number.
         let (replica_files, replica_bytes) = files_below(&node.data_dir().join("replicas"))?;
         (files, disk) = (files.saturating_sub(replica_files), disk.saturating_sub(replica_bytes));
+        // These grow up to their retention limits.
+        for directory in ["log-archive", "load"] {
+            let (kept_files, kept_bytes) = files_below(&node.data_dir().join(directory))?;
+            (files, disk) = (files.saturating_sub(kept_files), disk.saturating_sub(kept_bytes));
+        }
         // Only development clusters have that file: systemd keeps the log of a real node.
         disk = disk.saturating_sub(fs::metadata(node.log())?.blocks() * 512);
         let links = self.sh_on(name, "host", "ls /sys/class/net | wc -l")?;

@@ -34,6 +34,7 @@ fn image_of(cluster: &TestCluster, service: &str) -> Result<String> {
 fn images_are_pushed_pulled_followed_listed_and_removed() -> Result<()> {
     const APP: &str = "shoal.internal/app:1";
     let cluster = TestCluster::start(2, 1)?;
+    cluster.ignore_machine_load()?;
     let list =
         |format| cluster.shoal_on("m2", &["image", "ls", "--cluster", "--no-trunc", "--format", format]);
     let push = |version| {

@@ -35,6 +35,7 @@ fn run(cluster: &TestCluster, directory: &Path, script: &str) -> Result<()> {
 
 fn start(managers: u8, workers: u8) -> Result<TestCluster> {
     let cluster = TestCluster::start(managers, workers)?;
+    cluster.ignore_machine_load()?;
     for version in ["1", "2"] {
         cluster.load_on(&["m1"], &tests::images::example(version)?)?;
     }

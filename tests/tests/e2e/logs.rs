@@ -169,8 +169,7 @@ fn ask_without_w2(
     cluster.wait_until("the call is back", SILENCE_MAX, || Ok(asked.try_wait()?.is_some()))?;
     let output = asked.wait_with_output()?;
     let (said, warned) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
-    let warnings = ["@w2: cannot read its log", "@w2: its log may be incomplete"];
-    let is_reported = warnings.iter().any(|warning| warned.contains(warning));
+    let is_reported = warned.contains("logs of node w2 may be missing");
     ensure!(said.contains("@w1") && !said.contains("@w2") && is_reported, "{said}{warned}");
     is_over()
 }

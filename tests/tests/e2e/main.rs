@@ -66,6 +66,7 @@ mod many;
 mod membership;
 mod mesh;
 mod metrics;
+mod monitoring;
 mod mounts;
 mod network;
 mod network_settings;

@@ -122,15 +122,36 @@ fn prometheus_finds_the_cluster_on_managers_and_containers_where_they_run() -> R
     ensure!(ask(&cluster, "w1", "POST /metrics")?.contains("405"));
     let with_route = scrape_with_route(&cluster)?;
     let with_snapshot = scrape_with_snapshot(&cluster)?;
-    let responses: [&str; 4] = [&of_manager, &of_worker, &with_route, &with_snapshot];
+    let with_job = scrape_with_job(&cluster)?;
+    let responses: [&str; 5] = [&of_manager, &of_worker, &with_route, &with_snapshot, &with_job];
     assert_generated("docs/reference/metrics.md", &reference(&responses));
     cluster.finish()
+}
+
+/// Runs a job, checks its metrics and those of a service, and returns the manager's response.
+fn scrape_with_job(cluster: &TestCluster) -> Result<String> {
+    let create = "service create -d --name once --mode replicated-job test:1 sh -c true";
+    cluster.shoal(&Vec::from_iter(create.split(' ')))?;
+    let mut page = String::new();
+    cluster.wait_until("the job has succeeded", SOON, || {
+        page = ask(cluster, "m1", "GET /metrics")?;
+        Ok(value(&page, "shoal_job_failed", &["service=\"once\""])? == 0.0)
+    })?;
+    ensure!(value(&page, "shoal_service_healthy", &["service=\"db\""])? == 1.0);
+    Ok(page)
 }
 
 /// Takes a snapshot of a volume, checks its metrics, and returns the manager's response.
 fn scrape_with_snapshot(cluster: &TestCluster) -> Result<String> {
     let create = "service create -q --name db --mount src=data,dst=/etc test:1 httpd -f -p 8080";
     cluster.shoal(&Vec::from_iter(create.split(' ')))?;
+    cluster.wait_until("the volume has a size without a snapshot", SOON, || {
+        // This prompts the nodes' reports.
+        cluster.shoal(&["volume", "ls", "--cluster", "-q"])?;
+        let size =
+            value(&ask(cluster, "m1", "GET /metrics")?, "shoal_volume_size_bytes", &["volume=\"data\""]);
+        Ok(size.is_ok_and(|bytes| bytes > 0.0))
+    })?;
     cluster.shoal(&["volume", "snapshot", "create", "--mode", "live", "data"])?;
     let (page, volume) = (ask(cluster, "m1", "GET /metrics")?, ["volume=\"data\""]);
     ensure!(value(&page, "shoal_volume_size_bytes", &volume)? > 0.0);

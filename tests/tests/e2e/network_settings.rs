@@ -99,7 +99,24 @@ fn the_network_of_published_ports_can_be_replaced_while_nothing_is_published() -
     let attach = ["service", "create", "-q", "--network", "mesh", "example:1"];
     let refused = cluster.refused(&attach)?;
     ensure!(refused.contains("is the ingress network and cannot be attached to"), "{refused}");
+    a_blocked_data_path_is_reported_until_it_is_open(&cluster)?;
     cluster.finish()
+}
+
+/// Drops only VXLAN on w1, so that its session with the manager continues.
+fn a_blocked_data_path_is_reported_until_it_is_open(cluster: &TestCluster) -> Result<()> {
+    let is_reported = || -> Result<bool> {
+        let status = String::from_utf8(cluster.run("m1", &["status"])?.stdout)?;
+        ensure!(status.contains("Nodes"), "{status}");
+        Ok(status.contains("has no data path to"))
+    };
+    let block = "nft 'add table inet firewall; \
+                 add chain inet firewall incoming { type filter hook input priority 0; }; \
+                 add rule inet firewall incoming udp dport 4789 drop'";
+    cluster.sh_on("w1", "host", block)?;
+    cluster.wait_until("status reports the blocked data path", SOON, is_reported)?;
+    cluster.sh_on("w1", "host", "nft delete table inet firewall")?;
+    cluster.wait_until("the probes succeed again", SOON, || Ok(!is_reported()?))
 }
 
 #[test]

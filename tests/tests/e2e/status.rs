@@ -32,6 +32,7 @@ fn status_in(cluster: &TestCluster, days: i64) -> Result<String> {
 #[test]
 fn status_reports_services_rollouts_certificates_and_lost_quorum() -> Result<()> {
     let cluster = TestCluster::start(2, 1)?;
+    cluster.ignore_machine_load()?;
     cluster.load_busybox()?;
     cluster.shoal(&["service", "create", "-q", "--name", "app", "--replicas", "2", "test:1"])?;
     await_status(&cluster, 0, &["2 of 2 managers reachable", "3 of 3 ready", "1 of 1 converged"])?;

@@ -17,6 +17,8 @@
 //! * [`known`]: the networks it takes part in, and from whom it knows them.
 //! * [`lifecycle`]: the states and the restart policy of a standalone container.
 //! * [`listeners`]: which sockets of the node wait for peers.
+//! * [`load`]: the load history and the health signals.
+//! * [`log_retention`]: which logs are archived and evicted.
 //! * [`macvlan`]: networks that are on a link of the node.
 //! * [`memory`]: when there is too little of it for new tasks.
 //! * [`network`]: the node's own network.
@@ -48,6 +50,8 @@ pub mod idleness;
 pub mod known;
 pub mod lifecycle;
 pub mod listeners;
+pub mod load;
+pub mod log_retention;
 pub mod macvlan;
 pub mod memory;
 pub mod network;

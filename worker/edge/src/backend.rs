@@ -34,7 +34,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct Backend {
     pub address: Address,
     pub affinity: Affinity,
-    task: TaskId,
+    pub task: TaskId,
     version: AtomicU64,
     listed_at: Duration,
     has_connected: AtomicBool,

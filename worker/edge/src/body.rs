@@ -150,6 +150,9 @@ impl Body for ResponseBody {
         // The connection polls again only once the client has room for more.
         if let Some(exchange) = &mut this.exchange {
             exchange.guard.set_blocked(next.is_ready());
+            if let (Some(entry), Poll::Ready(Some(Ok(frame)))) = (&mut exchange.entry, &next) {
+                entry.bytes += frame.data_ref().map_or(0, Bytes::len) as u64;
+            }
         }
         next
     }

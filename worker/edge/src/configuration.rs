@@ -196,8 +196,9 @@ impl Configuration {
         route: EdgeRoute,
         previous: &[Arc<LiveRoute>],
     ) -> Result<Arc<LiveRoute>, http::Error> {
-        if let Some(unchanged) =
-            previous.iter().find(|live| live.target == route.target && live.spec == route.route)
+        if let Some(unchanged) = previous
+            .iter()
+            .find(|live| live.target == route.target && live.owner == route.owner && live.spec == route.route)
         {
             return Ok(unchanged.clone());
         }

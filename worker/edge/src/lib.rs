@@ -7,7 +7,9 @@
 //! | `connection`, `client_stream`, `activity`, `tls` | Client connections and their limits |
 //! | `request`, `routing`, `auth`, `headers`, `body`, `rejection` | One request, up to the choice of a task |
 //! | `forward`, `service`, `backend`, `upstream`, `tunnel` | Balancing, retries, and connections to tasks |
+//! | `access_log`, `line_buffer` | The access log |
 
+mod access_log;
 mod activity;
 mod auth;
 mod backend;
@@ -20,6 +22,7 @@ mod forward;
 mod headers;
 mod incoming;
 mod limits;
+mod line_buffer;
 mod listener;
 mod log;
 mod metrics;
@@ -43,7 +46,7 @@ use configuration::Configuration;
 use control::Control;
 use proto::model::TaskId;
 use shared::Shared;
-use std::{io, path::PathBuf, sync::Arc};
+use std::{fs::File, io, path::PathBuf, sync::Arc};
 use tokio_util::sync::CancellationToken;
 
 /// The port for plain HTTP.
@@ -62,6 +65,8 @@ pub struct Config {
     pub listeners: Listeners,
     /// Its limits and timeouts.
     pub limits: Limits,
+    /// The output of the access log.
+    pub access_log: File,
 }
 
 /// Error for a proxy that cannot start.
@@ -79,13 +84,17 @@ pub enum Error {
     /// An error of the TLS library.
     #[error("cannot set up TLS")]
     Tls(#[source] rustls::Error),
+    /// The thread of the access log cannot start.
+    #[error("cannot start the access log")]
+    AccessLog(#[source] io::Error),
 }
 
 /// Serves from the first complete configuration until `stop`, and then until the open connections end or [`Limits::grace`] passes.
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), Error> {
-    let Config { task_id, socket_directory, listeners, limits } = config;
+    let Config { task_id, socket_directory, listeners, limits, access_log } = config;
     let shared = Arc::new(Shared::new(limits));
     let tls = tls::acceptor(shared.clone()).map_err(Error::Tls)?;
+    shared.access_log.clone().spawn_writer(access_log).map_err(Error::AccessLog)?;
     let configuration = Configuration::new(shared.clone(), &socket_directory);
     let control = Control::new(task_id, socket_directory.join(CONTROL_SOCKET), shared.clone(), configuration);
     let finished = CancellationToken::new();
@@ -95,5 +104,6 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), E
         served
     };
     let ((), served) = tokio::join!(control.run(&finished), serving);
+    shared.access_log.close().await;
     served
 }

@@ -8,7 +8,7 @@ use nix::sys::{
     signal::{SigSet, Signal},
 };
 use proto::{error_chain::full_chain, model::TaskId};
-use std::{error::Error, io, num::NonZeroUsize, thread};
+use std::{error::Error, io, num::NonZeroUsize, os::fd::AsFd, thread};
 use tokio::{
     runtime::{Builder, Runtime},
     signal::unix::{SignalKind, signal},
@@ -39,6 +39,7 @@ fn run(task_id: TaskId) -> Result<(), String> {
         socket_directory: SOCKET_DIRECTORY.into(),
         listeners: Listeners::Ports { http: HTTP_PORT, https: HTTPS_PORT },
         limits: limits_for(raise_open_files().map_err(failed("raise the limit on open files"))?),
+        access_log: io::stdout().as_fd().try_clone_to_owned().map_err(failed("open stdout"))?.into(),
     };
     let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get).min(THREADS_MAX);
     let runtime = Builder::new_multi_thread()

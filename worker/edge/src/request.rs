@@ -1,6 +1,7 @@
 //! One request: the options of its route in the order in which they apply, and its response.
 
 use crate::{
+    access_log::Entry,
     activity::RequestGuard,
     backend::Lease,
     body::{Content, RequestBody, ResponseBody},
@@ -29,6 +30,8 @@ use worker_core::edge::{forwarded::is_listed, matching::host_name, rewrite};
 
 /// The resources that a request holds until its response or its tunnel ends.
 pub(crate) struct Exchange {
+    /// Its entry in the access log.
+    pub entry: Option<Box<Entry>>,
     pub guard: RequestGuard,
     pub measurement: Measurement,
     /// The task that responds.
@@ -40,6 +43,16 @@ pub(crate) struct Exchange {
     cookie: Option<HeaderValue>,
 }
 
+impl Exchange {
+    /// Returns the proxy's own error response, and logs its cause.
+    fn reject(&mut self, rejection: Rejection) -> Response<Content> {
+        if let Some(entry) = &mut self.entry {
+            entry.rejection = Some(rejection);
+        }
+        rejection.response()
+    }
+}
+
 /// Returns the response to a request.
 pub(crate) async fn handle(
     client: &Client,
@@ -49,13 +62,16 @@ pub(crate) async fn handle(
     let (head, body) = request.into_parts();
     let (is_head, is_http2) = (head.method == Method::HEAD, head.version == Version::HTTP_2);
     let destination = routing::resolve(client, &head);
-    let meter = match &destination {
-        Ok(Destination::Route(matched)) => matched.route.meter.clone(),
-        _ => client.shared.unmatched.clone(),
+    let matched = match &destination {
+        Ok(Destination::Route(matched)) => Some(matched),
+        _ => None,
     };
+    let meter = matched.map_or(&client.shared.unmatched, |matched| &matched.route.meter);
+    let measurement = Measurement::start(meter.clone());
     let mut exchange = Exchange {
+        entry: Entry::start(client, &head, matched, measurement.started),
         guard,
-        measurement: Measurement::start(meter),
+        measurement,
         lease: None,
         _slot: None,
         tunnel: None,
@@ -63,8 +79,8 @@ pub(crate) async fn handle(
     };
     let mut response = match destination {
         Ok(Destination::Route(matched)) => {
-            let mut response =
-                serve(client, &matched, head, body, &mut exchange).await.unwrap_or_else(Rejection::response);
+            let served = serve(client, &matched, head, body, &mut exchange).await;
+            let mut response = served.unwrap_or_else(|rejection| exchange.reject(rejection));
             matched.route.response_headers.apply(response.headers_mut());
             response
         }
@@ -73,10 +89,14 @@ pub(crate) async fn handle(
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
             response
         }
-        Err(rejection) => rejection.response(),
+        Err(rejection) => exchange.reject(rejection),
     };
     exchange.guard.answer();
     exchange.measurement.respond(response.status());
+    if let Some(entry) = &mut exchange.entry {
+        let task = exchange.lease.as_ref().map(|lease| lease.backend.task);
+        entry.respond(response.status(), response.headers(), task);
+    }
     if let Some(cookie) = exchange.cookie.take() {
         response.headers_mut().append(SET_COOKIE, cookie);
     }

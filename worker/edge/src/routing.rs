@@ -71,17 +71,12 @@ pub(crate) fn resolve(client: &Client, head: &Parts) -> Result<Destination, Reje
     if is_too_costly || site.routes.iter().any(|other| other.spec.is_bypassed_by(&path, &route.spec)) {
         return Err(Rejection::BadPath);
     }
-    let trusted = &table.options.trusted_proxies;
-    let is_trusted = is_listed(trusted, client.peer);
-    let (mut address, mut is_secure) = (client.peer, client.server_name.is_some());
-    if is_trusted {
-        if let Some(list) = joined(&head.headers, &X_FORWARDED_FOR, ", ") {
-            address = client_address(client.peer, list.as_bytes(), trusted);
-        }
-        if let Some(list) = head.headers.get(&X_FORWARDED_PROTO) {
-            is_secure |=
-                tokens(list.as_bytes()).next().is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"https"));
-        }
+    let is_trusted = is_listed(&table.options.trusted_proxies, client.peer);
+    let address = origin(&table, client, head);
+    let mut is_secure = client.server_name.is_some();
+    if is_trusted && let Some(list) = head.headers.get(&X_FORWARDED_PROTO) {
+        is_secure |=
+            tokens(list.as_bytes()).next().is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"https"));
     }
     let normalized = match path {
         Cow::Owned(path) => Some(path),
@@ -97,13 +92,24 @@ pub(crate) fn resolve(client: &Client, head: &Parts) -> Result<Destination, Reje
     }))
 }
 
+/// Returns the client's address, behind any trusted proxies.
+pub(crate) fn origin(table: &Table, client: &Client, head: &Parts) -> IpAddr {
+    let trusted = &table.options.trusted_proxies;
+    if is_listed(trusted, client.peer)
+        && let Some(list) = joined(&head.headers, &X_FORWARDED_FOR, ", ")
+    {
+        return client_address(client.peer, list.as_bytes(), trusted);
+    }
+    client.peer
+}
+
 /// Counts the semicolons, encoded slashes and backslashes of a normalized path.
 fn ambiguous_separators(path: &str) -> usize {
     [";", "%3B", "%2F", "%5C"].into_iter().map(|separator| path.matches(separator).count()).sum()
 }
 
 /// Returns the request's only authority. If both the target and `Host` have one, they must name the same host.
-fn authority(head: &Parts) -> Option<HeaderValue> {
+pub(crate) fn authority(head: &Parts) -> Option<HeaderValue> {
     let mut hosts = head.headers.get_all(HOST).into_iter();
     let header = hosts.next();
     if hosts.next().is_some() {

@@ -1,6 +1,8 @@
 //! The state that all connections of a proxy share, and its clock.
 
-use crate::{Limits, auth::PASSWORD_CHECKS_MAX, log::Throttle, metrics::Meter, table::Table};
+use crate::{
+    Limits, auth::PASSWORD_CHECKS_MAX, line_buffer::LineBuffer, log::Throttle, metrics::Meter, table::Table,
+};
 use arc_swap::ArcSwap;
 use std::{
     collections::HashMap,
@@ -18,6 +20,7 @@ pub(crate) struct Shared {
     pub table: ArcSwap<Table>,
     /// The metrics of requests that match no route.
     pub unmatched: Arc<Meter>,
+    pub access_log: Arc<LineBuffer>,
     /// Notified when a service gets its first held request or loses its last.
     pub waiting_changed: Notify,
     pub password_checks: Arc<Semaphore>,
@@ -41,6 +44,7 @@ impl Shared {
             limits,
             table: ArcSwap::default(),
             unmatched: Arc::default(),
+            access_log: Arc::default(),
             waiting_changed: Notify::new(),
             password_checks: Arc::new(Semaphore::new(PASSWORD_CHECKS_MAX)),
             addresses: Mutex::default(),

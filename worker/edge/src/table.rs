@@ -2,7 +2,7 @@
 
 use crate::{auth::Verified, headers::HeaderEdits, log::log, metrics::Meter, service::Service, tls};
 use proto::model::{
-    Challenge, ChallengeKind, EdgeOptions, EdgeRoute, HostPattern, KeyedChain, Route, RouteTarget,
+    Challenge, ChallengeKind, EdgeOptions, EdgeRoute, HostPattern, KeyedChain, Route, RouteOwner, RouteTarget,
 };
 use rustls::sign::CertifiedKey;
 use std::sync::{Arc, Mutex};
@@ -72,6 +72,7 @@ impl Validation {
 pub(crate) struct LiveRoute {
     pub spec: Route,
     pub target: RouteTarget,
+    pub owner: RouteOwner,
     pub service: Arc<Service>,
     pub meter: Arc<Meter>,
     pub verified: Verified,
@@ -84,7 +85,7 @@ pub(crate) struct LiveRoute {
 
 impl LiveRoute {
     pub fn new(route: EdgeRoute, service: Arc<Service>, meter: Arc<Meter>) -> Result<Self, http::Error> {
-        let EdgeRoute { route: spec, target } = route;
+        let EdgeRoute { route: spec, target, owner } = route;
         let permits = spec.limits.max_requests.map(|limit| Semaphore::MAX_PERMITS.min(limit.get() as usize));
         Ok(Self {
             verified: Verified::default(),
@@ -94,6 +95,7 @@ impl LiveRoute {
             response_headers: HeaderEdits::new(&spec.response_headers)?,
             spec,
             target,
+            owner,
             service,
             meter,
         })

@@ -219,6 +219,11 @@ impl Runtime {
         Ok(pids.into_iter().filter_map(processes::doing).collect())
     }
 
+    /// Returns the counters of a task's cgroup; zeros if it has none.
+    pub fn cgroup_usage(&self, task: TaskId) -> CgroupUsage {
+        self.cgroups.usage(&self.recovery(task).cgroup)
+    }
+
     /// What a task's container has used so far, and what went through its interfaces.
     pub fn usage(&self, task: TaskId) -> Result<(CgroupUsage, Vec<InterfaceUsage>), RuntimeError> {
         let cgroup = self.recovery(task).cgroup;

@@ -19,7 +19,7 @@ mod volume_steps;
 
 pub use files::{ContainerFiles, ContainerFilesError};
 
-use crate::{board::Board, executor::Node, logs};
+use crate::{board::Board, executor::Node, load::Monitor, logs};
 use futures::{Stream, StreamExt, stream::once};
 use proto::{
     error_chain::Chain,
@@ -63,6 +63,7 @@ pub struct Containers(Arc<Shared>);
 struct Shared {
     node: Arc<Node>,
     board: Board,
+    monitor: Arc<Monitor>,
     places: Semaphore,
     sizes: Sizes,
     probes: query::Probes,
@@ -75,9 +76,9 @@ impl std::fmt::Debug for Containers {
 }
 
 impl Containers {
-    pub(crate) fn new(node: Arc<Node>, board: Board) -> Self {
+    pub(crate) fn new(node: Arc<Node>, board: Board, monitor: Arc<Monitor>) -> Self {
         let (places, sizes) = (Semaphore::new(CONVERSATIONS_MAX), Sizes::default());
-        Self(Arc::new(Shared { node, board, places, sizes, probes: query::Probes::default() }))
+        Self(Arc::new(Shared { node, board, monitor, places, sizes, probes: query::Probes::default() }))
     }
 
     /// How many files of containers' logs were removed before they were sent to whoever else is to have them.

@@ -1,4 +1,4 @@
-//! Serves the leader's queries for volumes, host paths and counters.
+//! Serves the leader's queries for volumes, host paths, counters, health signals and load history.
 
 use super::{Containers, refusal, volume};
 use crate::{
@@ -58,6 +58,13 @@ impl Containers {
         if !query.service_id.is_empty() {
             result.counters = Some(self.counters(&query.service_id, query.task_ids).await);
         }
+        if query.signals {
+            result.signals = Some(self.0.monitor.signals().await);
+        }
+        if let Some(request) = query.load {
+            let history = self.0.monitor.clone().history(request).await;
+            result.load = Some(history.map_err(|error| refusal(full_chain(&error)))?);
+        }
         Ok(result)
     }
 
@@ -88,7 +95,8 @@ impl Containers {
         let (volumes, paths) = tokio::join!(volumes, join_all(paths));
         let volumes = volumes.ok_or("listing its volumes timed out")?;
         let volumes = volumes.map_err(|error| format!("cannot list its volumes: {error}"))?;
-        Ok(DataReport { volumes, host_paths: paths.into_iter().collect() })
+        let size_bytes = self.volume_sizes().into_iter().collect();
+        Ok(DataReport { volumes, host_paths: paths.into_iter().collect(), size_bytes })
     }
 
     async fn counters(&self, service_id: &str, task_ids: Vec<String>) -> ServiceCounters {

@@ -1,58 +1,92 @@
-//! How much of the disk containers take with what they have written, found out while somebody wants to know.
+//! The disk usage of containers and volumes, measured in the background while it is requested.
 
 use super::Containers;
 use proto::model::TaskId;
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
     thread,
     time::{Duration, Instant},
 };
 use worker_files::disk_usage;
 
-/// How long what was found is told again.
-const PERIOD: Duration = Duration::from_secs(60);
-/// So many times as long as the look took it lasts at least: to go through millions of files keeps a disk busy.
-const REST: u32 = 20;
+/// A measurement this short does not delay the next.
+const NEGLIGIBLE: Duration = Duration::from_millis(100);
 
-/// What was found last.
-pub(super) struct Sizes(Mutex<CachedSizes>);
-
-struct CachedSizes {
-    sizes: BTreeMap<TaskId, u64>,
-    /// When to look again; `None` while somebody does.
-    next: Option<Instant>,
+/// The results of the last measurements.
+pub(super) struct Sizes {
+    containers: Arc<Cache<TaskId>>,
+    volumes: Arc<Cache<String>>,
 }
 
 impl Default for Sizes {
     fn default() -> Self {
-        Self(Mutex::new(CachedSizes { sizes: BTreeMap::new(), next: Some(Instant::now()) }))
+        // The leader requests the volumes' sizes even from an idle node, so they get a smaller share of the time.
+        Self {
+            containers: Cache::new(Duration::from_secs(60), 20),
+            volumes: Cache::new(Duration::ZERO, 1000),
+        }
+    }
+}
+
+struct Cache<K> {
+    lifetime_min: Duration,
+    /// A result lasts this many times as long as it took to measure, since millions of files keep a disk busy.
+    lifetime_factor: u32,
+    measured: Mutex<Measured<K>>,
+}
+
+struct Measured<K> {
+    sizes: BTreeMap<K, u64>,
+    /// `None` during a measurement.
+    expires: Option<Instant>,
+}
+
+impl<K: Clone + Send + 'static> Cache<K> {
+    fn new(lifetime_min: Duration, lifetime_factor: u32) -> Arc<Self> {
+        let measured = Mutex::new(Measured { sizes: BTreeMap::new(), expires: Some(Instant::now()) });
+        Arc::new(Self { lifetime_min, lifetime_factor, measured })
+    }
+
+    /// Returns the last result without waiting, and starts a measurement if it has expired.
+    fn get(
+        self: &Arc<Self>,
+        measure: impl FnOnce() -> BTreeMap<K, u64> + Send + 'static,
+    ) -> BTreeMap<K, u64> {
+        let mut measured = self.measured.lock().unwrap_or_else(PoisonError::into_inner);
+        if measured.expires.take_if(|expires| *expires <= Instant::now()).is_some() {
+            let cache = self.clone();
+            // A thread of the runtime would delay the daemon's exit.
+            thread::spawn(move || {
+                let started = Instant::now();
+                let sizes = measure();
+                let cost = started.elapsed().saturating_sub(NEGLIGIBLE);
+                let lifetime = cache.lifetime_min.max(cost * cache.lifetime_factor);
+                let expires = Some(Instant::now() + lifetime);
+                *cache.measured.lock().unwrap_or_else(PoisonError::into_inner) = Measured { sizes, expires };
+            });
+        }
+        measured.sizes.clone()
     }
 }
 
 impl Containers {
-    /// What files and logs of each container take of the disk, in bytes, as it was a while ago. The first answer is empty: nobody
-    /// waits until all are counted.
+    /// Returns the last measured bytes of each container's files and logs. The first result is empty.
     pub fn sizes(&self) -> BTreeMap<TaskId, u64> {
-        let mut found = self.0.sizes.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if found.next.take_if(|next| *next <= Instant::now()).is_some() {
-            let containers = self.clone();
-            // The daemon would not end before one of its runtime's threads is done.
-            thread::spawn(move || containers.count());
-        }
-        found.sizes.clone()
+        let node = self.0.node.clone();
+        self.0.sizes.containers.get(move || {
+            let size = |task: TaskId| -> (TaskId, u64) {
+                let container = node.runtime.dir(task);
+                let directories = [container.upper(), container.logs()];
+                (task, directories.iter().filter_map(|directory| disk_usage(directory).ok()).sum())
+            };
+            node.runtime.list().unwrap_or_default().into_iter().map(size).collect()
+        })
     }
 
-    fn count(&self) {
-        let begun = Instant::now();
-        let runtime = &self.0.node.runtime;
-        let size = |task: TaskId| -> (TaskId, u64) {
-            let container = runtime.dir(task);
-            let folders = [container.upper(), container.logs()];
-            (task, folders.iter().filter_map(|folder| disk_usage(folder).ok()).sum())
-        };
-        let sizes = runtime.list().unwrap_or_default().into_iter().map(size).collect();
-        let next = Some(Instant::now() + PERIOD.max(begun.elapsed() * REST));
-        *self.0.sizes.0.lock().unwrap_or_else(PoisonError::into_inner) = CachedSizes { sizes, next };
+    /// Returns the last measured bytes of each plain local volume. The first result is empty.
+    pub(super) fn volume_sizes(&self) -> BTreeMap<String, u64> {
+        let volumes = self.0.node.volumes.clone();
+        self.0.sizes.volumes.get(move || volumes.sizes())
     }
 }

@@ -27,7 +27,7 @@ pub(super) struct LogPlan {
     pub attributes: Option<String>,
 }
 
-/// Settles what becomes of the output of a task's container, and writes down what is to be sent of it.
+/// Resolves a task's log configuration, and prepares the forwarding and archiving of its output.
 pub(super) async fn plan(
     node: &Arc<Node>,
     task: &Task,
@@ -57,5 +57,7 @@ pub(super) async fn plan(
         let container = LoggedContainer::new(&settings, facts);
         blocking(move || Senders::prepare(&folder, log, container)).await?;
     }
+    let (node, task) = (node.clone(), task.clone());
+    blocking(move || node.log_archive.register(&task, &node.log)).await;
     Ok(LogPlan { config, attributes })
 }

@@ -10,6 +10,7 @@ use crate::{
         secret_files::SecretFiles, secrets::SecretStore, task_files::TaskFiles,
     },
     ledger::Ledger,
+    log_archive::LogArchive,
     network::{
         dns_servers::DnsServers,
         host_dns::{HostDns, RESOLV_CONF},
@@ -62,6 +63,7 @@ pub(crate) struct Node {
     pub events: OwnEvents,
     /// Send output elsewhere.
     pub log_senders: Senders,
+    pub log_archive: Arc<LogArchive>,
     /// What becomes of output where nobody says it.
     pub log: LogConfig,
     /// What the node says of itself.
@@ -117,6 +119,7 @@ impl Node {
             image_cache: ImageCache::default(),
             events,
             log_senders: Senders::default(),
+            log_archive: Arc::new(LogArchive::new(&config.data_dir)),
             log: config.log.clone(),
             description: config.description.clone(),
             devices: Arc::new(devices),

@@ -465,6 +465,8 @@ pub(crate) async fn remove(node: &Arc<Node>, id: TaskId) {
 /// Gives up what others may want, or may want to remove.
 async fn let_go(node: &Arc<Node>, id: TaskId) {
     node.log_senders.finish(id).await;
+    let archive = node.log_archive.clone();
+    blocking(move || archive.reap(id)).await;
     let (this, owner) = (node.clone(), id.to_string());
     let (image, volumes) =
         tokio::join!(node.images.release(&owner), blocking(move || this.volumes.remove_of_task(id)));

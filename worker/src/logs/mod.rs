@@ -1,5 +1,6 @@
 //! Sends the logs that managers demand, each demand in a call of its own that this node opens.
 
+mod search;
 mod tail;
 
 use crate::board::Board;
@@ -81,32 +82,54 @@ async fn answer(channel: Channel, board: Board, demand: LogDemand) {
     }
 }
 
-/// Sends the logs in one call; notes when the first line is on its way.
+/// Sends the logs in one RPC. Sets `has_lines` once a retry would repeat lines.
 async fn call(
     channel: Channel,
     board: &Board,
     demand: &LogDemand,
     has_lines: Arc<AtomicBool>,
 ) -> Result<(), Status> {
-    let (chunks, to_send) = mpsc::channel(CHUNKS_MAX);
+    let (chunks, from_tasks) = mpsc::channel(CHUNKS_MAX);
     let options = demand.options.unwrap_or_default();
     let tasks = demand.task_ids.iter().cloned();
     let readers: Vec<_> = tasks.map(|task| read(chunks.clone(), board.clone(), task, options)).collect();
-    // The call ends when the last reader is done.
+    // The RPC ends when the last reader is done.
     drop(chunks);
-    let demand_id = demand.demand_id.clone();
-    // Tells the manager which demand the call belongs to, even if there is no line.
-    let first = PublishLogsRequest { demand_id: demand_id.clone(), chunk: None };
-    let rest = ReceiverStream::new(to_send).map(move |chunk| {
-        has_lines.store(true, Ordering::Relaxed);
-        PublishLogsRequest { demand_id: demand_id.clone(), chunk: Some(chunk) }
-    });
+    let (results, from_search) = mpsc::channel(CHUNKS_MAX);
+    // Identifies the subscription, even if there is no line.
+    let first = PublishLogsRequest { demand_id: demand.demand_id.clone(), ..Default::default() };
+    let rest = ReceiverStream::new(from_tasks)
+        .map(|chunk| PublishLogsRequest { chunk: Some(chunk), ..Default::default() })
+        .chain(ReceiverStream::new(from_search))
+        .map(move |message| {
+            has_lines.store(true, Ordering::Relaxed);
+            message
+        });
+    let reading = async {
+        join_all(readers).await;
+        run_search(results, board, demand).await;
+        // Only the RPC's response confirms delivery.
+        pending::<()>().await;
+    };
     let mut client = DispatcherClient::new(channel);
     tokio::select! {
         sent = client.publish_logs(once(ready(first)).chain(rest)) => sent.map(drop),
-        // This only reads: the call says when it is sent.
-        () = async { join_all(readers).await; pending().await } => Ok(()),
+        () = reading => Ok(()),
     }
+}
+
+/// Sends the results of a demand's search, if it has one.
+async fn run_search(results: mpsc::Sender<PublishLogsRequest>, board: &Board, demand: &LogDemand) {
+    let Some(request) = demand.search.clone() else { return };
+    let stacks = (!demand.stacks.is_empty()).then(|| demand.stacks.clone());
+    let mut batches = search::search(board, request, stacks);
+    while let Some(batch) = batches.next().await {
+        if results.send(PublishLogsRequest { batch: Some(batch), ..Default::default() }).await.is_err() {
+            return;
+        }
+    }
+    // Fails only if the RPC has ended.
+    let _ = results.send(PublishLogsRequest { is_complete: true, ..Default::default() }).await;
 }
 
 /// Reads one task's log to its end, or until nobody takes it; what goes wrong is told in the place of lines.

@@ -147,7 +147,7 @@ fn next_chunk(mut reader: LogReader) -> Result<Chunk, LogError> {
     Ok(Chunk { reader, lines, then })
 }
 
-fn line(entry: LogEntry) -> LogLine {
+pub(super) fn line(entry: LogEntry) -> LogLine {
     let stream = match entry.stream {
         Stream::Stdout => log_line::Stream::Stdout,
         Stream::Stderr => log_line::Stream::Stderr,

@@ -162,12 +162,15 @@ fn record(
     if !proxies.roster.borrow().is_current(id) {
         return Ok(());
     }
-    let Requests { traffic, meter } = &mut *requests;
+    let Requests { traffic, meter, responses } = &mut *requests;
     let mut result = Ok(());
     for report in series {
         match traffic.record(id.task, report) {
             Ok(increase) if is_history && increase.is_first => {}
-            Ok(increase) => meter.add(&increase.key, &increase.counts),
+            Ok(increase) => {
+                meter.add(&increase.key, &increase.counts);
+                responses.record(increase.key, &increase.counts, proxies.since.elapsed());
+            }
             Err(error) => result = Err(error),
         }
     }

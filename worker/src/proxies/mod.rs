@@ -18,10 +18,10 @@ pub(crate) use sockets::remove_directory;
 use crate::network::networks::Networks;
 use proto::{
     model::{NetworkTable, TaskId},
-    wire::ServiceRequests,
+    wire::{RouteResponses, ServiceRequests},
 };
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     mem,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -40,6 +40,7 @@ use worker_core::{
         traffic::{RequestSeries, Traffic},
         usage::RequestMeter,
     },
+    load::{record, responses::Responses},
 };
 
 /// How long a proxy may delay the acknowledgement of a change of the ingress network.
@@ -70,6 +71,7 @@ struct Feed {
 struct Requests {
     traffic: Traffic,
     meter: RequestMeter,
+    responses: Responses,
 }
 
 /// Progress of the kernel that waits for the proxies to apply its backends.
@@ -126,6 +128,16 @@ impl Proxies {
     /// Returns the request metrics.
     pub(crate) fn series(&self) -> Vec<RequestSeries> {
         self.requests().traffic.series()
+    }
+
+    /// Returns each route's responses of the last five minutes.
+    pub(crate) fn recent_responses(&self) -> Vec<RouteResponses> {
+        self.requests().responses.recent(self.since.elapsed())
+    }
+
+    /// Takes each route's responses since the previous call.
+    pub(crate) fn sample_responses(&self) -> BTreeMap<record::RouteKey, record::Requests> {
+        self.requests().responses.sample(self.since.elapsed())
     }
 
     /// Sets the services whose requests [`Self::usage`] returns.

@@ -198,6 +198,9 @@ impl Exchange {
                 }
                 self.connector.on_node_access(list.node_access);
                 self.node.network.set_node_access(list.node_access);
+                if let Some(retention) = list.log_retention {
+                    self.node.log_archive.set_retention(retention.into());
+                }
                 let (managers, role) = convert::managers(list).map_err(SessionError::Malformed)?;
                 self.connector.on_managers(managers, role);
                 return Ok(());

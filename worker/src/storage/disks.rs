@@ -6,6 +6,7 @@
 use crate::{
     blocking::blocking,
     config::{CacheReclaimer, WorkerConfig},
+    log_archive::LogArchive,
 };
 use nix::sys::statvfs::statvfs;
 use proto::{
@@ -59,13 +60,14 @@ impl Disks {
         Some(self.condition.borrow().pressure.clone()).filter(|pressure| !pressure.is_empty())
     }
 
-    /// Frees disk space whenever it is low: first the build cache, then unused images. Never returns.
-    pub(crate) async fn watch(self: Arc<Self>, build_cache: Option<CacheReclaimer>) {
+    /// Frees disk space whenever it is low: first the build cache, then archived logs, then unused images. Never returns.
+    pub(crate) async fn watch(self: Arc<Self>, build_cache: Option<CacheReclaimer>, logs: Arc<LogArchive>) {
         let mut rests_until = Instant::now();
         loop {
             if let Some(reclaim) = &build_cache {
                 self.reclaim_build_cache(reclaim).await;
             }
+            self.reclaim_logs(logs.clone()).await;
             if Instant::now() >= rests_until && !self.make_room().await {
                 rests_until = Instant::now() + PAUSE;
             }
@@ -113,6 +115,19 @@ impl Disks {
         }
     }
 
+    /// Shrinks the log archive if the disk of the data directory is too full.
+    async fn reclaim_logs(&self, logs: Arc<LogArchive>) {
+        let ([data_dir, _], marks) = (self.folders.clone(), self.marks);
+        let freed = blocking(move || {
+            let wanted = look_at(&data_dir).map_or(0, |disk| disk::to_collect(disk, marks));
+            if wanted > 0 { logs.reclaim(wanted) } else { 0 }
+        })
+        .await;
+        if freed > 0 {
+            info!(freed, "disk space low; evicted archived logs");
+        }
+    }
+
     /// Removes images if their disk is too full; says whether nothing failed.
     async fn make_room(&self) -> bool {
         let folder = self.images.root().to_owned();
@@ -149,7 +164,7 @@ fn look_at(folder: &Path) -> Option<Disk> {
 }
 
 /// Returns the usage of a directory's file system. Blocking.
-pub(super) fn read_disk(dir: &Path) -> io::Result<Disk> {
+pub(crate) fn read_disk(dir: &Path) -> io::Result<Disk> {
     let found = statvfs(dir)?;
     let bytes = |blocks: u64| blocks.saturating_mul(found.fragment_size());
     let used = bytes(found.blocks().saturating_sub(found.blocks_free()));

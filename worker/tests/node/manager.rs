@@ -123,7 +123,7 @@ impl Manager {
             demand_id: demand.into(),
             task_ids: vec![task.to_string()],
             options: Some(options),
-            cancel: false,
+            ..LogDemand::default()
         };
         self.send(manager_message::Kind::Logs(demand)).await;
     }

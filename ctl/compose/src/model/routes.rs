@@ -93,7 +93,7 @@ fn long_syntax(fields: Fields) -> Options {
     for key in SCALARS {
         add(&mut options, key, fields.text_or_number(key));
     }
-    for key in route_text::SWITCHES {
+    for key in route_text::SWITCHES.into_iter().chain(["access-log"]) {
         add(&mut options, key, fields.truth(key).map(|switch| switch.with(switch.value.to_string())));
     }
     for key in ["allow", "basic-auth"] {

@@ -7,7 +7,7 @@ mod sockets;
 use docker_host::DockerConfig;
 use proto::model::{GenericResources, log::LogConfig};
 use registry::RegistryConfig;
-use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf};
+use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, time::Duration};
 use worker::{DiskMarks, DnsDefaults, Remapping};
 use worker_images::Mirror;
 
@@ -58,6 +58,8 @@ pub struct DaemonConfig {
     pub disk_marks: DiskMarks,
     /// The size limit of the build cache, in bytes.
     pub build_cache_bytes: u64,
+    /// How long a problem must last before it becomes an alert.
+    pub alert_delay: Duration,
     /// What becomes of the output of containers whose people say nothing of it.
     pub log: LogConfig,
     /// The DNS settings of containers that have none of their own.

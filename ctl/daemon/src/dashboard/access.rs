@@ -2,11 +2,8 @@
 //!
 //! A credential is the digest of a user's token. No client can authenticate with it, so it is useless outside a sealed cookie.
 
-use super::{BUFFER_BYTES, running_manager, site::Site};
+use super::site::Site;
 use crate::node::Node;
-use http::{Request, Uri};
-use hyper::{body::Incoming, server::conn::http2, service::service_fn};
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use manager::caller::{Caller, CallerKind};
 use manager_core::{
     authz::{self, Proof},
@@ -17,14 +14,9 @@ use proto::{
     model::TokenDigest,
     wire::{LoginCode, dashboard_login_client::DashboardLoginClient},
 };
-use std::{convert::Infallible, future::ready, net::IpAddr};
-use tokio::io::{DuplexStream, duplex};
-use tonic::{
-    Code, Status,
-    body::Body,
-    transport::{Channel, Endpoint},
-};
-use tracing::{debug, info};
+use std::net::IpAddr;
+use tonic::{Code, Status, transport::Channel};
+use tracing::info;
 
 /// The handler's only access to the cluster. The `client` addresses serve the audit log and the rate limits.
 pub struct DashboardAccess {
@@ -56,7 +48,7 @@ impl DashboardAccess {
 
     /// Exchanges the code of a login link for a credential.
     pub async fn redeem(&self, code: &str, client: IpAddr) -> Result<String, Status> {
-        running_manager(&self.node)?.network_gate().count(&caller(CallerKind::Stranger, client))?;
+        self.node.serving_manager()?.network_gate().count(&caller(CallerKind::Stranger, client))?;
         let channel = self.node.active_parts().and_then(|parts| parts.managers.session_channel());
         let channel = channel.ok_or_else(|| Status::unavailable("this manager is starting: try again"))?;
         let request = LoginCode { code: code.to_owned() };
@@ -72,18 +64,12 @@ impl DashboardAccess {
     /// Returns an in-process channel whose RPCs pass the auth layer as the user of a credential.
     pub fn channel(&self, credential: &str, client: IpAddr) -> Result<Channel, Status> {
         let user = caller(CallerKind::Person(Proof::Token(digest(credential)?)), client);
-        let node = self.node.clone();
-        let connector = tower::service_fn(move |_: Uri| {
-            let (stream, served) = duplex(BUFFER_BYTES);
-            tokio::spawn(serve_as(user, served, node.clone()));
-            ready(Ok::<_, Infallible>(TokioIo::new(stream)))
-        });
-        Ok(Endpoint::from_static("http://manager").connect_with_connector_lazy(connector))
+        Ok(self.node.manager_channel(user))
     }
 
     /// Returns the credential if the token belongs to a user. Local state suffices, because the leader checks every RPC.
     async fn admit(&self, token: TokenDigest, client: IpAddr) -> Result<String, Status> {
-        let (manager, proof) = (running_manager(&self.node)?, Proof::Token(token));
+        let (manager, proof) = (self.node.serving_manager()?, Proof::Token(token));
         manager.network_gate().count(&caller(CallerKind::Person(proof), client))?;
         let name_in = |state: &State| authz::find(state, proof).map(|user| user.name.clone());
         let mut name = name_in(&manager.store().latest());
@@ -107,21 +93,4 @@ fn caller(kind: CallerKind, client: IpAddr) -> Caller {
 
 fn digest(credential: &str) -> Result<TokenDigest, Status> {
     credential.parse().map_err(|_| Status::unauthenticated("the session is invalid: log in again"))
-}
-
-async fn serve_as(user: Caller, stream: DuplexStream, node: Node) {
-    let service = service_fn(move |request: Request<Incoming>| {
-        let gate = running_manager(&node).map(|manager| manager.network_gate());
-        async move {
-            Ok::<_, Infallible>(match gate {
-                Ok(gate) => gate.call_as(user, request.map(Body::new)).await,
-                Err(status) => status.into_http(),
-            })
-        }
-    });
-    let connection =
-        http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service);
-    if let Err(error) = connection.await {
-        debug!(%error, "a channel of the dashboard failed");
-    }
 }

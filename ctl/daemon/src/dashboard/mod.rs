@@ -91,7 +91,7 @@ async fn forward(mut proxy: UnixStream, node: Node, handler: DashboardHandler, d
 
 /// Starts the handler for a new connection.
 fn connect(node: &Node, handler: &DashboardHandler) -> Result<Connection, Status> {
-    let manager = running_manager(node)?;
+    let manager = node.serving_manager()?;
     let Some(site) = Site::of(&manager.store().latest()) else {
         return Err(Status::unavailable("the dashboard is off: run `shoal swarm update --dashboard HOST`"));
     };
@@ -109,9 +109,4 @@ async fn outdated(manager: Arc<Manager>, site: Site) {
         () = changed => {}
         _ = manager.failure() => {}
     }
-}
-
-fn running_manager(node: &Node) -> Result<Arc<Manager>, Status> {
-    let manager = node.answering_manager().filter(|manager| !manager.has_failed());
-    manager.ok_or_else(|| Status::unavailable("this node's manager is not running: try again"))
 }

@@ -1,6 +1,6 @@
 //! Carries a proxy's connection to a manager, as an RPC over mutual TLS on the cluster port.
 
-use super::{BUFFER_BYTES, CONNECTIONS_MAX, Connection, DashboardHandler, connect, running_manager};
+use super::{BUFFER_BYTES, CONNECTIONS_MAX, Connection, DashboardHandler, connect};
 use crate::node::Node;
 use bytes::Bytes;
 use futures::{StreamExt, stream::BoxStream};
@@ -132,7 +132,7 @@ impl DashboardRelay for RelayService {
         &self,
         request: Request<Streaming<TunnelChunk>>,
     ) -> Result<Response<Self::TunnelStream>, Status> {
-        check_proxy(&running_manager(&self.node)?.store().latest(), caller_node(&request)?)?;
+        check_proxy(&self.node.serving_manager()?.store().latest(), caller_node(&request)?)?;
         let permit = self.permits.clone().try_acquire_owned().map_err(|_| {
             Status::resource_exhausted(format!(
                 "the limit of {CONNECTIONS_MAX} dashboard connections is reached"

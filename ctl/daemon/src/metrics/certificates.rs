@@ -1,13 +1,13 @@
 //! The state of the routes' certificates, on managers.
 
-use super::figures::{Figures, labels};
+use super::registry::{Metrics, labels};
 use proto::wire::{
     SiteCertificate,
     site_certificate::{Source, State},
 };
 
 /// Adds the certificates that are in use.
-pub fn collect(figures: &mut Figures, certificates: &[SiteCertificate]) {
+pub fn collect(metrics: &mut Metrics, certificates: &[SiteCertificate]) {
     for certificate in certificates.iter().filter(|certificate| certificate.in_use) {
         let source = match certificate.source() {
             Source::Acme => "acme",
@@ -17,12 +17,12 @@ pub fn collect(figures: &mut Figures, certificates: &[SiteCertificate]) {
         };
         let labels = labels([("host", certificate.host.as_str()), ("source", source)]);
         let is_valid = f64::from(u8::from(certificate.state() == State::Valid));
-        figures.gauge("shoal_certificate_valid", "Whether a host has a valid certificate", &labels, is_valid);
+        metrics.gauge("shoal_certificate_valid", "Whether a host has a valid certificate", &labels, is_valid);
         let help = "Consecutive failed attempts to obtain a host's certificate";
-        figures.gauge("shoal_certificate_failures", help, &labels, certificate.failures.into());
+        metrics.gauge("shoal_certificate_failures", help, &labels, certificate.failures.into());
         if let Some(not_after) = certificate.not_after {
             let help = "Unix time at which a host's certificate expires, in seconds";
-            figures.gauge(
+            metrics.gauge(
                 "shoal_certificate_expiry_timestamp_seconds",
                 help,
                 &labels,
@@ -48,9 +48,9 @@ mod tests {
             ..SiteCertificate::default()
         };
         let kept = SiteCertificate { host: "old.test".to_owned(), in_use: false, ..used.clone() };
-        let mut figures = Figures::default();
-        collect(&mut figures, &[used, kept]);
-        let text = figures.text();
+        let mut metrics = Metrics::default();
+        collect(&mut metrics, &[used, kept]);
+        let text = metrics.text();
         assert_eq!(
             text.lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>(),
             [

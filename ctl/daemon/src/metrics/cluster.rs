@@ -1,29 +1,29 @@
 //! What managers know of the cluster, under docker's names.
 
-use super::figures::{Figures, Labels, labels};
+use super::registry::{Labels, Metrics, labels};
 use crate::identity::Membership;
 use manager_core::state::State;
 use proto::model::{NodeState, PayloadKind, Role, TaskState};
 use std::collections::BTreeMap;
 
-/// Tells who this node is.
-pub fn tell_node(figures: &mut Figures, membership: &Membership) {
+/// Adds this node's identity and role.
+pub fn collect_node(metrics: &mut Metrics, membership: &Membership) {
     let (cluster, node) = (membership.cluster.to_string(), membership.node.to_string());
     let who = labels([("swarm_id", &cluster), ("node_id", &node)]);
-    figures.gauge("swarm_node_info", "Node ID and cluster ID of this node", &who, 1.0);
+    metrics.gauge("swarm_node_info", "Node ID and cluster ID of this node", &who, 1.0);
     let is_manager = f64::from(u8::from(membership.role == Role::Manager));
-    figures.gauge("swarm_node_manager", "Whether this node is a manager", &Labels::new(), is_manager);
+    metrics.gauge("swarm_node_manager", "Whether this node is a manager", &Labels::new(), is_manager);
 }
 
-/// Tells how much there is of everything, as this manager knows it.
-pub fn tell(figures: &mut Figures, state: &State, leads: bool) {
+/// Adds the object counts of this manager's state.
+pub fn collect(metrics: &mut Metrics, state: &State, leads: bool) {
     let leads = f64::from(u8::from(leads));
-    figures.gauge("swarm_manager_leader", "Whether this manager is the Raft leader", &Labels::new(), leads);
+    metrics.gauge("swarm_manager_leader", "Whether this manager is the Raft leader", &Labels::new(), leads);
     for (word, node_state) in
         [("unknown", NodeState::Unknown), ("down", NodeState::Down), ("ready", NodeState::Ready)]
     {
         let count = state.nodes().filter(|node| node.status.state == node_state).count();
-        figures.gauge("swarm_manager_nodes", "Nodes by state", &labels([("state", word)]), count as f64);
+        metrics.gauge("swarm_manager_nodes", "Nodes by state", &labels([("state", word)]), count as f64);
     }
     // There may be a million.
     let mut tasks = BTreeMap::<TaskState, usize>::new();
@@ -31,7 +31,7 @@ pub fn tell(figures: &mut Figures, state: &State, leads: bool) {
     for task_state in TaskState::ALL {
         let count = tasks.get(&task_state).copied().unwrap_or(0);
         let labels = labels([("state", task_state.as_str())]);
-        figures.gauge("swarm_manager_tasks_total", "Tasks by state", &labels, count as f64);
+        metrics.gauge("swarm_manager_tasks_total", "Tasks by state", &labels, count as f64);
     }
     let payloads = |kind: PayloadKind| state.payloads().filter(|payload| payload.spec.kind == kind).count();
     for (name, help, count) in [
@@ -41,7 +41,7 @@ pub fn tell(figures: &mut Figures, state: &State, leads: bool) {
         ("swarm_manager_secrets_total", "Secrets", payloads(PayloadKind::Secret)),
         ("swarm_manager_configs_total", "Configs", payloads(PayloadKind::Config)),
     ] {
-        figures.gauge(name, help, &Labels::new(), count as f64);
+        metrics.gauge(name, help, &Labels::new(), count as f64);
     }
 }
 
@@ -56,9 +56,9 @@ mod tests {
         harness.add(node(1));
         harness.create(service("web").replicas(3));
         harness.pass();
-        let mut figures = Figures::default();
-        tell(&mut figures, &harness.state, true);
-        let text = figures.text();
+        let mut metrics = Metrics::default();
+        collect(&mut metrics, &harness.state, true);
+        let text = metrics.text();
         for line in [
             "swarm_manager_leader 1.0",
             "swarm_manager_services_total 1.0",

@@ -1,6 +1,6 @@
 //! What containers use, under cAdvisor's names.
 
-use super::figures::{Figures, Labels, labels};
+use super::registry::{Labels, Metrics, labels};
 use docker_core::{
     container::{
         names::has_container,
@@ -16,19 +16,19 @@ use std::collections::BTreeMap;
 use tracing::debug;
 use worker::Containers;
 
-/// A figure of a container or interface: its name, what it is, and how to read it.
-type Figure<T> = (&'static str, &'static str, fn(&T) -> u64);
+/// A metric of a container or interface: its name, help text and getter.
+type Metric<T> = (&'static str, &'static str, fn(&T) -> u64);
 
 const SECOND: f64 = 1e9;
 
 /// Nanoseconds, told in seconds.
-const TIMES: [Figure<ContainerUsage>; 3] = [
+const TIMES: [Metric<ContainerUsage>; 3] = [
     ("container_cpu_usage_seconds", "Total CPU time, in seconds", |used| used.cpu_ns),
     ("container_cpu_user_seconds", "CPU time in user mode, in seconds", |used| used.cpu_user_ns),
     ("container_cpu_system_seconds", "CPU time in kernel mode, in seconds", |used| used.cpu_system_ns),
 ];
 
-const SUMS: [Figure<ContainerUsage>; 5] = [
+const SUMS: [Metric<ContainerUsage>; 5] = [
     ("container_cpu_cfs_periods", "CFS periods in which the container ran under a CPU limit", |used| {
         used.cpu_periods
     }),
@@ -40,7 +40,7 @@ const SUMS: [Figure<ContainerUsage>; 5] = [
     ("container_oom_events", "Processes killed by the OOM killer", |used| used.oom_kills),
 ];
 
-const LEVELS: [Figure<ContainerUsage>; 5] = [
+const LEVELS: [Metric<ContainerUsage>; 5] = [
     ("container_memory_rss", "Anonymous memory, in bytes", |used| used.memory_anonymous_bytes),
     ("container_memory_cache", "Page cache memory, in bytes", |used| used.memory_cached_bytes),
     ("container_memory_usage_bytes", "Memory usage including page cache, in bytes", |used| used.memory_bytes),
@@ -50,7 +50,7 @@ const LEVELS: [Figure<ContainerUsage>; 5] = [
     ("container_processes", "Processes", |used| used.processes.into()),
 ];
 
-const TRAFFIC: [Figure<InterfaceUsage>; 8] = [
+const TRAFFIC: [Metric<InterfaceUsage>; 8] = [
     ("container_network_receive_bytes", "Bytes received", |used| used.received_bytes),
     ("container_network_receive_packets", "Packets received", |used| used.received_packets),
     ("container_network_receive_errors", "Receive errors", |used| used.received_errors),
@@ -68,8 +68,8 @@ const STATES: [(&str, &str); 5] =
 /// The span in which limits of processors are counted, in microseconds.
 const CPU_PERIOD: f64 = 1e5;
 
-/// Tells how many containers there are, and what those that run use. One that ends meanwhile is left out.
-pub async fn tell(figures: &mut Figures, containers: &Containers) {
+/// Adds the container counts, and the usage of running containers. One that exits meanwhile is omitted.
+pub async fn collect(metrics: &mut Metrics, containers: &Containers) {
     let listed = match containers.list().await {
         Ok(listed) => listed.containers,
         Err(error) => return debug!(%error, "cannot collect container metrics"),
@@ -81,15 +81,15 @@ pub async fn tell(figures: &mut Figures, containers: &Containers) {
         *states.entry(if runs { "running" } else { "stopped" }).or_default() += 1;
         if runs && let Some(used) = containers.usage_now(&task.id).await {
             let size = task.id.parse::<TaskId>().ok().and_then(|id| sizes.get(&id).copied());
-            tell_one(figures, &task, &used, size);
-            tell_states(figures, &task, &containers.doings(&task.id).await);
+            collect_one(metrics, &task, &used, size);
+            collect_states(metrics, &task, &containers.doings(&task.id).await);
         }
     }
     let help = "Container log files removed before they were forwarded";
-    figures.counter("shoal_lost_log_files", help, &Labels::default(), containers.lost_log_files() as f64);
+    metrics.counter("shoal_lost_log_files", help, &Labels::default(), containers.lost_log_files() as f64);
     for (state, count) in states {
         let help = "Containers by state";
-        figures.gauge(
+        metrics.gauge(
             "engine_daemon_container_states_containers",
             help,
             &labels([("state", state)]),
@@ -98,7 +98,7 @@ pub async fn tell(figures: &mut Figures, containers: &Containers) {
     }
 }
 
-fn tell_one(figures: &mut Figures, task: &Task, used: &ContainerUsage, size: Option<u64>) {
+fn collect_one(metrics: &mut Metrics, task: &Task, used: &ContainerUsage, size: Option<u64>) {
     let who = who(task);
     let with = |name: &str, value: &str| {
         let mut labels = who.clone();
@@ -106,19 +106,19 @@ fn tell_one(figures: &mut Figures, task: &Task, used: &ContainerUsage, size: Opt
         labels
     };
     for (name, help, read) in TIMES {
-        figures.counter(name, help, &with("cpu", "total"), read(used) as f64 / SECOND);
+        metrics.counter(name, help, &with("cpu", "total"), read(used) as f64 / SECOND);
     }
     let throttled = used.cpu_throttled_ns as f64 / SECOND;
-    figures.counter(
+    metrics.counter(
         "container_cpu_cfs_throttled_seconds",
         "Time the container was throttled, in seconds",
         &who,
         throttled,
     );
     let seconds = |at_ms: i64| at_ms as f64 / 1e3;
-    figures.gauge("container_last_seen", "Unix time of this sample, in seconds", &who, seconds(used.at));
+    metrics.gauge("container_last_seen", "Unix time of this sample, in seconds", &who, seconds(used.at));
     if let Some(began) = task.status.as_ref().and_then(|status| status.running_at) {
-        figures.gauge(
+        metrics.gauge(
             "container_start_time_seconds",
             "Unix time at which the container started, in seconds",
             &who,
@@ -128,38 +128,38 @@ fn tell_one(figures: &mut Figures, task: &Task, used: &ContainerUsage, size: Opt
     if let Some(size) = size {
         let help =
             "Disk space used by the container's files and logs, in bytes; refreshed about once a minute";
-        figures.gauge("container_fs_usage_bytes", help, &who, size as f64);
+        metrics.gauge("container_fs_usage_bytes", help, &who, size as f64);
     }
     for (name, help, read) in SUMS {
-        figures.counter(name, help, &who, read(used) as f64);
+        metrics.counter(name, help, &who, read(used) as f64);
     }
     for (name, help, read) in LEVELS {
-        figures.gauge(name, help, &who, read(used) as f64);
+        metrics.gauge(name, help, &who, read(used) as f64);
     }
     let limits = task.spec.as_ref().and_then(|spec| spec.task.as_ref()?.limits.as_ref());
     let limit = |read: fn(&Resources) -> u64| limits.map_or(0, read) as f64;
     let help = "Memory limit in bytes; 0 if unlimited";
-    figures.gauge("container_spec_memory_limit_bytes", help, &who, limit(|limits| limits.memory_bytes));
+    metrics.gauge("container_spec_memory_limit_bytes", help, &who, limit(|limits| limits.memory_bytes));
     let help = "CFS period of the CPU limit, in microseconds";
-    figures.gauge("container_spec_cpu_period", help, &who, CPU_PERIOD);
+    metrics.gauge("container_spec_cpu_period", help, &who, CPU_PERIOD);
     let quota = limit(|limits| limits.nano_cpus) * CPU_PERIOD / SECOND;
     if quota > 0.0 {
         let help = "CPU time allowed per CFS period, in microseconds";
-        figures.gauge("container_spec_cpu_quota", help, &who, quota);
+        metrics.gauge("container_spec_cpu_quota", help, &who, quota);
     }
     for interface in &used.interfaces {
         for (name, help, read) in TRAFFIC {
-            figures.counter(name, help, &with("interface", &interface.name), read(interface) as f64);
+            metrics.counter(name, help, &with("interface", &interface.name), read(interface) as f64);
         }
     }
 }
 
-fn tell_states(figures: &mut Figures, task: &Task, doings: &[char]) {
+fn collect_states(metrics: &mut Metrics, task: &Task, doings: &[char]) {
     let mut who = who(task);
     for (state, letters) in STATES {
         who.insert("state".to_owned(), state.to_owned());
         let count = doings.iter().filter(|&&doing| letters.contains(doing)).count();
-        figures.gauge("container_tasks_state", "Processes by state", &who, count as f64);
+        metrics.gauge("container_tasks_state", "Processes by state", &who, count as f64);
     }
 }
 
@@ -200,9 +200,9 @@ mod tests {
             interfaces: vec![interface],
             ..Default::default()
         };
-        let mut figures = Figures::default();
-        tell_one(&mut figures, &task, &used, Some(4096));
-        let text = figures.text();
+        let mut metrics = Metrics::default();
+        collect_one(&mut metrics, &task, &used, Some(4096));
+        let text = metrics.text();
         let value = |name: &str, label: &str| {
             let is_it = |line: &&str| {
                 line.starts_with(&format!("{name}{{"))
@@ -215,14 +215,14 @@ mod tests {
         assert_eq!(value("container_cpu_usage_seconds_total", "cpu=\"total\""), "1.5");
         assert_eq!(value("container_memory_working_set_bytes", "name=\"web.2.t1\""), "70.0");
         assert_eq!(value("container_network_receive_bytes_total", "interface=\"eth0\""), "7.0");
-        for (name, figure) in [
+        for (name, expected) in [
             ("container_cpu_cfs_throttled_seconds_total", "0.25"),
             ("container_oom_events_total", "3.0"),
             ("container_start_time_seconds", "1700000000.5"),
             ("container_last_seen", "1700000002.0"),
             ("container_fs_usage_bytes", "4096.0"),
         ] {
-            assert_eq!(value(name, ""), figure, "{name}");
+            assert_eq!(value(name, ""), expected, "{name}");
         }
     }
 
@@ -241,17 +241,18 @@ mod tests {
             labels: [("com.docker.stack.namespace".to_owned(), "shop".to_owned())].into(),
             ..Default::default()
         };
-        let tell = |limits: Option<Resources>| {
+        let collect = |limits: Option<Resources>| {
             let of_task = TaskSpec { container: Some(container.clone()), limits, ..Default::default() };
             let spec = ServiceSpec { name: "shop_web".to_owned(), task: Some(of_task), ..Default::default() };
             let (id, node_id) = ("t1".to_owned(), "n1".to_owned());
             let task = Task { id, node_id, slot: "1".to_owned(), spec: Some(spec), ..Default::default() };
-            let mut figures = Figures::default();
-            tell_one(&mut figures, &task, &ContainerUsage::default(), None);
-            tell_states(&mut figures, &task, &['S', 'R', 'S', 'Z']);
-            figures.text()
+            let mut metrics = Metrics::default();
+            collect_one(&mut metrics, &task, &ContainerUsage::default(), None);
+            collect_states(&mut metrics, &task, &['S', 'R', 'S', 'Z']);
+            metrics.text()
         };
-        let text = tell(Some(Resources { nano_cpus: 500_000_000, memory_bytes: 4096, ..Default::default() }));
+        let text =
+            collect(Some(Resources { nano_cpus: 500_000_000, memory_bytes: 4096, ..Default::default() }));
         let node = ("container_label_com_docker_swarm_node_id", "n1");
         let states = |selector: &[(&str, &str)]| chosen(&text, "container_tasks_state", selector).len();
         assert_eq!(states(&[node, ("container_label_com_docker_stack_namespace", "shop")]), 5);
@@ -268,7 +269,7 @@ mod tests {
         assert_eq!(one(&text, "container_spec_cpu_quota", &of_docker), "50000.0");
         assert_eq!(one(&text, "container_spec_cpu_period", &of_docker), "100000.0");
         assert_eq!(one(&text, "container_spec_memory_limit_bytes", &of_docker), "4096.0");
-        let free = tell(None);
+        let free = collect(None);
         assert_eq!(one(&free, "container_spec_memory_limit_bytes", &of_docker), "0.0");
         assert!(chosen(&free, "container_spec_cpu_quota", &[]).is_empty());
     }

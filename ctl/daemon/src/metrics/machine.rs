@@ -1,34 +1,34 @@
 //! The daemon itself and its machine, under the names of docker, cAdvisor and Prometheus' own clients.
 
-use super::figures::{Figures, Labels, labels};
+use super::registry::{Labels, Metrics, labels};
 use crate::machine::kernel_version;
 use procfs::{Current, Meminfo, ProcResult, WithCurrentSystemInfo, process::Process, ticks_per_second};
 use std::thread::available_parallelism;
 use tracing::debug;
 
-/// Tells what is known without asking anybody.
-pub fn tell(figures: &mut Figures, version: &str) {
+/// Adds the metrics of the host and the daemon process.
+pub fn collect(metrics: &mut Metrics, version: &str) {
     let what = labels([
         ("version", version),
         ("architecture", std::env::consts::ARCH),
         ("kernel", &kernel_version()),
         ("os_type", std::env::consts::OS),
     ]);
-    figures.gauge("engine_daemon_engine_info", "Daemon version and host platform", &what, 1.0);
+    metrics.gauge("engine_daemon_engine_info", "Daemon version and host platform", &what, 1.0);
     let processors = available_parallelism().map_or(1, usize::from);
-    figures.gauge("machine_cpu_cores", "Number of CPUs", &Labels::new(), processors as f64);
-    if let Err(error) = tell_process(figures) {
+    metrics.gauge("machine_cpu_cores", "Number of CPUs", &Labels::new(), processors as f64);
+    if let Err(error) = collect_process(metrics) {
         debug!(%error, "cannot collect daemon process metrics");
     }
 }
 
-fn tell_process(figures: &mut Figures) -> ProcResult<()> {
+fn collect_process(metrics: &mut Metrics) -> ProcResult<()> {
     let memory = Meminfo::current()?.mem_total;
-    figures.gauge("machine_memory_bytes", "Total memory, in bytes", &Labels::new(), memory as f64);
+    metrics.gauge("machine_memory_bytes", "Total memory, in bytes", &Labels::new(), memory as f64);
     let process = Process::myself()?;
     let stat = process.stat()?;
     let time = (stat.utime + stat.stime) as f64 / ticks_per_second() as f64;
-    figures.counter("process_cpu_seconds", "CPU time of the daemon, in seconds", &Labels::new(), time);
+    metrics.counter("process_cpu_seconds", "CPU time of the daemon, in seconds", &Labels::new(), time);
     for (name, help, value) in [
         (
             "process_resident_memory_bytes",
@@ -44,7 +44,7 @@ fn tell_process(figures: &mut Figures) -> ProcResult<()> {
             started_at(stat.starttime)?,
         ),
     ] {
-        figures.gauge(name, help, &Labels::new(), value);
+        metrics.gauge(name, help, &Labels::new(), value);
     }
     Ok(())
 }

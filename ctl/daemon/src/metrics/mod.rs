@@ -1,4 +1,4 @@
-//! Figures for Prometheus: one page, made anew whenever it is asked for, so that nothing is counted while nobody looks.
+//! Prometheus metrics. They are collected for each scrape, and cost nothing in between.
 //!
 //! Series have the names that people's dashboards know: docker's for the daemon and the cluster, cAdvisor's for containers
 //! and the machine.
@@ -6,18 +6,19 @@
 mod certificates;
 mod cluster;
 mod containers;
-mod figures;
-mod health;
 mod machine;
+mod node;
+mod registry;
 mod requests;
+mod status;
 mod volumes;
 
 use crate::node::Node;
-use figures::Figures;
 use http::{Method, Request, Response, StatusCode, header::CONTENT_TYPE};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
-use manager::clock::Clock;
+use manager::{caller::Caller, clock::Clock};
+use registry::Metrics;
 use std::{
     convert::Infallible,
     io,
@@ -43,7 +44,7 @@ const ANSWERING_TIME_MAX: Duration = Duration::from_secs(30);
 /// After a connection could not be taken: there may be too many open files for a moment.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Says why figures can't be told.
+/// An error of the metrics endpoint.
 #[derive(Debug, thiserror::Error)]
 pub enum MetricsError {
     /// The port can't be had.
@@ -57,7 +58,7 @@ pub enum MetricsError {
     },
 }
 
-/// Reads where figures are told: `ADDRESS[:PORT]`; the port is docker's if it is not given.
+/// Parses the listen address, `ADDRESS[:PORT]`. The default port is Docker's.
 ///
 /// # Errors
 ///
@@ -124,27 +125,35 @@ async fn page(method: &Method, path: &str, node: Node) -> Response<String> {
     response
 }
 
-/// All that there is to tell now.
+/// Collects and encodes all metrics.
 async fn all(node: &Node) -> String {
-    let mut figures = Figures::default();
-    machine::tell(&mut figures, &node.config.version);
-    health::collect(&mut figures, node);
+    let mut metrics = Metrics::default();
+    machine::collect(&mut metrics, &node.config.version);
+    node::collect(&mut metrics, node);
     if let Some(snapshot) = node.snapshot() {
-        cluster::tell_node(&mut figures, &snapshot.membership);
+        cluster::collect_node(&mut metrics, &snapshot.membership);
         if let Some(manager) = &snapshot.manager {
             let leads = manager.leadership().my_term().is_some();
             let state = manager.store().snapshot();
-            cluster::tell(&mut figures, &state, leads);
-            certificates::collect(&mut figures, &manager_core::certificates::list(&state, Clock::wall()));
-            let backups = manager_core::backups::list(&state, None, &Default::default(), Clock::wall());
-            volumes::collect(&mut figures, &backups.volumes);
+            cluster::collect(&mut metrics, &state, leads);
+            certificates::collect(&mut metrics, &manager_core::certificates::list(&state, Clock::wall()));
+            let mut backups = manager_core::backups::list(&state, None, &Default::default(), Clock::wall());
+            if leads {
+                manager.volume_sizes().fill(&mut backups.volumes);
+            }
+            volumes::collect(&mut metrics, &backups.volumes);
+            // An old state keeps everything that has changed since in memory.
+            drop(state);
+            if manager.leadership().leads() {
+                status::collect(&mut metrics, node.manager_channel(Caller::LOCAL)).await;
+            }
         }
     }
     if let Some(agent) = node.running_engine() {
-        requests::collect(&mut figures, &agent.request_series(), |id| agent.ingress_service_name(id));
-        containers::tell(&mut figures, agent.containers()).await;
+        requests::collect(&mut metrics, &agent.request_series(), |id| agent.ingress_service_name(id));
+        containers::collect(&mut metrics, agent.containers()).await;
     }
-    figures.text()
+    metrics.text()
 }
 
 #[cfg(test)]

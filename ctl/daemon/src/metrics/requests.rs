@@ -1,12 +1,12 @@
 //! The request metrics of this node's edge proxies.
 
-use super::figures::{Figures, labels};
+use super::registry::{Metrics, labels};
 use proto::model::{ServiceId, edge::LATENCY_BUCKETS};
 use worker::{RequestSeries, SeriesKey};
 
 /// Adds the series. `name_of` returns the name of a service that has tasks to forward to.
 pub fn collect(
-    figures: &mut Figures,
+    metrics: &mut Metrics,
     series: &[RequestSeries],
     name_of: impl Fn(ServiceId) -> Option<String>,
 ) {
@@ -22,13 +22,13 @@ pub fn collect(
             ("service_id", service_id.as_str()),
             ("task_version", version.as_str()),
         ]);
-        figures.gauge(
+        metrics.gauge(
             "shoal_edge_requests_in_flight",
             "Requests in flight in this node's proxies",
             &labels,
             *active as f64,
         );
-        figures.histogram(
+        metrics.histogram(
             "shoal_edge_request_duration_seconds",
             "Time from a request to its response headers, in seconds",
             &labels,
@@ -38,7 +38,7 @@ pub fn collect(
         // Zeros too, so that a rate includes the first error.
         for (code, count) in ["1xx", "2xx", "3xx", "4xx", "5xx"].into_iter().zip(counts.responses) {
             labels.insert("code".to_owned(), code.to_owned());
-            figures.counter(
+            metrics.counter(
                 "shoal_edge_requests",
                 "Responses of this node's proxies by status class",
                 &labels,
@@ -68,9 +68,9 @@ mod tests {
             latency_micros: 12_500_000,
             active_micros: 0,
         };
-        let mut figures = Figures::default();
-        collect(&mut figures, &[RequestSeries { key, counts, active: 3 }], |_| Some("web".to_owned()));
-        let text = figures.text();
+        let mut metrics = Metrics::default();
+        collect(&mut metrics, &[RequestSeries { key, counts, active: 3 }], |_| Some("web".to_owned()));
+        let text = metrics.text();
         let labels =
             format!(r#"host="shop.test",path="/\"\n",service="web",service_id="{id}",task_version="7""#);
         for line in [

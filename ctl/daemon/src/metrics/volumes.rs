@@ -1,23 +1,26 @@
 //! The size and the backups of volumes, on managers.
 
-use super::figures::{Figures, labels};
+use super::registry::{Metrics, labels};
 use proto::wire::VolumeBackupStatus;
 
 /// Adds the volumes that exist. Each lists only its newest good snapshot.
-pub fn collect(figures: &mut Figures, volumes: &[VolumeBackupStatus]) {
+pub fn collect(metrics: &mut Metrics, volumes: &[VolumeBackupStatus]) {
     for volume in volumes.iter().filter(|volume| !volume.is_removed) {
         let labels = labels([("volume", volume.name.as_str()), ("node", volume.hostname.as_str())]);
         let help = "Whether a service keeps data in a volume that has no backup policy";
-        figures.gauge("shoal_volume_unprotected", help, &labels, u8::from(volume.is_unprotected).into());
+        metrics.gauge("shoal_volume_unprotected", help, &labels, u8::from(volume.is_unprotected).into());
         let help = "Whether a destination has no snapshot of a volume from the last two intervals";
-        figures.gauge("shoal_volume_backup_late", help, &labels, u8::from(volume.is_late).into());
+        metrics.gauge("shoal_volume_backup_late", help, &labels, u8::from(volume.is_late).into());
+        let help = "Whether a volume's last backup or verification failed";
+        metrics.gauge("shoal_volume_backup_failed", help, &labels, u8::from(!volume.error.is_empty()).into());
         if let Some(bytes) = volume.size_bytes {
-            let help = "Size of a volume at its newest snapshot, in bytes";
-            figures.gauge("shoal_volume_size_bytes", help, &labels, bytes as f64);
+            let help =
+                "Size of a volume in bytes: as last measured on the leader, else at its newest snapshot";
+            metrics.gauge("shoal_volume_size_bytes", help, &labels, bytes as f64);
         }
         if let Some(snapshot) = volume.snapshots.first() {
             let help = "Unix time of a volume's newest good snapshot, in seconds";
-            figures.gauge(
+            metrics.gauge(
                 "shoal_volume_backup_timestamp_seconds",
                 help,
                 &labels,
@@ -43,13 +46,14 @@ mod tests {
             ..Default::default()
         };
         let removed = VolumeBackupStatus { name: "old".to_owned(), is_removed: true, ..late.clone() };
-        let mut figures = Figures::default();
-        collect(&mut figures, &[late, removed]);
+        let mut metrics = Metrics::default();
+        collect(&mut metrics, &[late, removed]);
         assert_eq!(
-            figures.text().lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>(),
+            metrics.text().lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>(),
             [
                 r#"shoal_volume_unprotected{node="w1",volume="db"} 0.0"#,
                 r#"shoal_volume_backup_late{node="w1",volume="db"} 1.0"#,
+                r#"shoal_volume_backup_failed{node="w1",volume="db"} 0.0"#,
                 r#"shoal_volume_size_bytes{node="w1",volume="db"} 7.0"#,
                 r#"shoal_volume_backup_timestamp_seconds{node="w1",volume="db"} 5.0"#,
             ]

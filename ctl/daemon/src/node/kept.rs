@@ -68,6 +68,7 @@ impl Node {
         self.clear_manager_dir()?;
         self.distribution.disconnect();
         remove_dir(self.config.replica_dir())?;
+        remove_dir(worker::load_history_dir(&self.config.data_dir))?;
         // A stack of the same name in the next cluster must not get this one's source.
         remove_dir(self.config.builder_dir())?;
         self.vault.forget_cluster()?;

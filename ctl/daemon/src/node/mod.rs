@@ -23,6 +23,7 @@ mod join;
 mod kept;
 mod leave;
 mod locked;
+mod manager_channel;
 pub(crate) mod manager_rediscovery;
 mod moved;
 mod refound;

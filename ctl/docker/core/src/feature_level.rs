@@ -11,6 +11,7 @@ use proto::{
     wire::{ClusterSpec, NetworkSpec, ServiceSpec},
 };
 
+const ACCESS_LOG: &str = "--route access-log";
 const BIND_ANYWHERE: &str = "--mount bind-anywhere";
 /// The option that a stack may use at any level: the deployment then ignores it with a warning.
 pub const KERNEL_OPTIONS: &str = "KernelOptions";
@@ -31,6 +32,7 @@ pub fn of_service(spec: &ServiceSpec) -> Vec<&'static str> {
         ("--autoscale concurrency", autoscale.is_some_and(|autoscale| autoscale.concurrency != 0.0)),
         ("--update-canary-weight", update.canary_weight.is_some()),
         ("--update-max-error-rise", update.max_error_rise.is_some()),
+        (ACCESS_LOG, spec.routes.iter().flat_map(|routes| &routes.list).any(|route| route.no_access_log)),
         (BIND_ANYWHERE, binds.any(|bind| bind.anywhere)),
         (KERNEL_OPTIONS, container.is_some_and(|container| container.kernel.is_some())),
     ])
@@ -73,7 +75,8 @@ pub fn of_cluster(spec: &ClusterSpec) -> Vec<&'static str> {
 pub fn check(options: &[&str], feature_level: u32) -> Result<(), Problems> {
     let mut problems = Problems::default();
     for option in options {
-        let needed = if [BIND_ANYWHERE, KERNEL_OPTIONS, TOKEN_EXPIRY, STACK_TTL].contains(option) {
+        let needed = if [ACCESS_LOG, BIND_ANYWHERE, KERNEL_OPTIONS, TOKEN_EXPIRY, STACK_TTL].contains(option)
+        {
             VOLUMES_LEVEL
         } else {
             INGRESS_LEVEL
@@ -104,6 +107,13 @@ mod tests {
         let spec = ServiceSpec { routes: Some(wire::Routes::default()), ..Default::default() };
         assert_eq!(of_service(&spec), [""; 0]);
         assert_eq!(check(&[], 7), Ok(()));
+    }
+
+    #[test]
+    fn disabling_the_access_log_needs_level_13() {
+        let list = vec![wire::Route { no_access_log: true, ..Default::default() }];
+        let options = of_service(&ServiceSpec { routes: Some(wire::Routes { list }), ..Default::default() });
+        assert_eq!([12, 13].map(|level| check(&options, level).is_ok()), [false, true]);
     }
 
     #[test]

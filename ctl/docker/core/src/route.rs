@@ -71,6 +71,8 @@ pub(crate) struct Route {
     max_requests: u32,
     #[serde(skip_serializing_if = "String::is_empty")]
     traefik_router: String,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    no_access_log: bool,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -120,6 +122,7 @@ impl From<wire::Route> for Route {
             rate_limit: route.rate_limit,
             max_requests: route.max_requests,
             traefik_router: route.traefik_router,
+            no_access_log: route.no_access_log,
         }
     }
 }
@@ -148,6 +151,7 @@ impl Route {
             rate_limit: self.rate_limit,
             max_requests: self.max_requests,
             traefik_router: self.traefik_router,
+            no_access_log: self.no_access_log,
         }
     }
 }

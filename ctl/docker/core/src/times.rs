@@ -63,6 +63,23 @@ pub fn in_words(span: Duration) -> String {
     }
 }
 
+/// Formats a past time for the start of a line: `About an hour ago`. A future time counts as now.
+pub fn ago(at_ms: i64, now_ms: i64) -> String {
+    let span = u64::try_from(now_ms.saturating_sub(at_ms)).unwrap_or(0);
+    format!("{} ago", in_words(Duration::from_millis(span)))
+}
+
+/// Formats a future time: `in 5 minutes`. A past time counts as now.
+pub fn ahead(at_ms: i64, now_ms: i64) -> String {
+    let span = u64::try_from(at_ms.saturating_sub(now_ms)).unwrap_or(0);
+    format!("in {}", in_words(Duration::from_millis(span)).to_lowercase())
+}
+
+/// Formats a time in the future or the past for the middle of a line: `in 5 minutes`, `about an hour ago`.
+pub fn relative(at_ms: i64, now_ms: i64) -> String {
+    if at_ms > now_ms { ahead(at_ms, now_ms) } else { ago(at_ms, now_ms).to_lowercase() }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -84,7 +84,8 @@ pub struct CreateArgs {
     /// protocol=http|h2c, tls=auto|internal|off, tls-secret=SECRET, tls-key-secret=SECRET, redirect=URL (instead
     /// of PORT), redirect-status=CODE, basic-auth=USER:HASH, basic-auth-secret=SECRET, allow=CIDR,
     /// request-header=NAME:VALUE, response-header=NAME:VALUE, sticky-cookie=NAME, max-body=SIZE,
-    /// timeout=DURATION, rate-limit=COUNT (per second and client address) and max-requests=COUNT (concurrent).
+    /// timeout=DURATION, rate-limit=COUNT (per second and client address), max-requests=COUNT (concurrent)
+    /// and access-log=off.
     /// basic-auth, allow and the headers are repeatable, and an empty VALUE removes a header. Put a field that
     /// contains a comma in double quotes.
     #[arg(long = "route", value_name = "ROUTE")]

@@ -242,6 +242,9 @@ pub struct LogsArgs {
     /// Keep streaming new log output
     #[arg(short, long)]
     pub follow: bool,
+    /// Show only lines that match this regular expression; prefix it with (?i) to ignore case
+    #[arg(long, value_name = "REGEX")]
+    pub grep: Option<String>,
     /// Show node IDs instead of resolving them to names
     #[arg(long)]
     pub no_resolve: bool,
@@ -263,6 +266,9 @@ pub struct LogsArgs {
     /// Prefix each line with its timestamp
     #[arg(short, long)]
     pub timestamps: bool,
+    /// Show logs before this time, in the formats of --since
+    #[arg(long, value_name = "TIME")]
+    pub until: Option<String>,
     /// Service name or ID, or task ID
     #[arg(value_name = "SERVICE|TASK")]
     pub target: String,

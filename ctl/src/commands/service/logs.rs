@@ -4,6 +4,7 @@ use super::Session;
 use crate::{
     args::service::LogsArgs,
     client::Client,
+    commands::log_search::LogSearch,
     error::CliError,
     output::{
         logs::{Composer, Style},
@@ -14,7 +15,10 @@ use crate::{
 use docker_core::log_order::{LogOrder, PAUSE};
 use proto::{
     model::Problems,
-    wire::{GetServiceRequest, GetTaskRequest, ListNodesRequest, LogChunk, LogOptions, LogsRequest, Node},
+    wire::{
+        GetServiceRequest, GetStackRequest, GetTaskRequest, ListNodesRequest, LogChunk, LogOptions,
+        LogsRequest, Node, SearchLogsRequest,
+    },
 };
 use std::{pin::pin, time::Duration};
 use tokio_stream::StreamExt;
@@ -39,12 +43,67 @@ pub struct Wanted<'a> {
 
 /// Shows the output of a service or task.
 pub async fn run(session: &Session, args: LogsArgs) -> Result<(), CliError> {
-    let (options, style) = parse(&args)?;
-    show(session, &session.client().await?, args.target, options, style).await
+    search(session, &args, SearchLogsRequest { service: args.target.clone(), ..Default::default() }).await
+}
+
+/// Prints the lines that `args` selects from the service or stack of `target`, including those of past tasks.
+pub async fn search(session: &Session, args: &LogsArgs, target: SearchLogsRequest) -> Result<(), CliError> {
+    let (options, style) = parse(args)?;
+    let request =
+        SearchLogsRequest { options: Some(options), grep: args.grep.clone().unwrap_or_default(), ..target };
+    show_search(session, &session.client().await?, request, style).await
+}
+
+/// Prints the result of a search.
+pub async fn show_search(
+    session: &Session,
+    client: &Client,
+    request: SearchLogsRequest,
+    style: Style,
+) -> Result<(), CliError> {
+    let mut batches = match LogSearch::open(session, client, request.clone()).await {
+        Err(error) if error.has_code(Code::Unimplemented) => {
+            return Box::pin(show_without_search(session, client, request, style)).await;
+        }
+        opened => opened?,
+    };
+    let mut output = Output { session, client, composer: Composer::new(style), nodes: Vec::new() };
+    while let Some(batch) = batches.next_or_warning().await? {
+        let Some(source) = batch.source else {
+            session.printer.warning(&quote::one_line(&batch.warning));
+            continue;
+        };
+        if !output.composer.knows(&source.task_id) {
+            output.composer.learn_source(&source);
+        }
+        output
+            .chunk(LogChunk { task_id: source.task_id, lines: batch.lines, warning: batch.warning })
+            .await?;
+    }
+    output.end()
+}
+
+/// Prints the logs of existing tasks, through managers that predate `SearchLogs`.
+async fn show_without_search(
+    session: &Session,
+    client: &Client,
+    request: SearchLogsRequest,
+    style: Style,
+) -> Result<(), CliError> {
+    if !request.grep.is_empty() {
+        return Err(CliError::cluster(Status::unimplemented("upgrade the managers to use --grep")));
+    }
+    let targets = if request.stack.is_empty() {
+        vec![request.service]
+    } else {
+        let stack = client.control().get_stack(GetStackRequest { stack: request.stack }).await;
+        stack.map_err(CliError::cluster)?.into_inner().service_ids
+    };
+    show_all(session, client, targets, request.options.unwrap_or_default(), style).await
 }
 
 /// Returns the selection of lines and their style.
-pub fn parse(args: &LogsArgs) -> Result<(LogOptions, Style), Problems> {
+fn parse(args: &LogsArgs) -> Result<(LogOptions, Style), Problems> {
     let options = options(wanted(args), times::now_ms())?;
     let style = Style {
         raw: args.raw,
@@ -68,7 +127,7 @@ pub async fn show(
 }
 
 /// Prints the merged logs of several services or tasks.
-pub async fn show_all(
+async fn show_all(
     session: &Session,
     client: &Client,
     targets: Vec<String>,
@@ -108,7 +167,12 @@ pub async fn show_all(
 }
 
 fn wanted(args: &LogsArgs) -> Wanted<'_> {
-    Wanted { follow: args.follow, tail: &args.tail, since: args.since.as_deref(), until: None }
+    Wanted {
+        follow: args.follow,
+        tail: &args.tail,
+        since: args.since.as_deref(),
+        until: args.until.as_deref(),
+    }
 }
 
 /// Reads what is wanted.
@@ -224,6 +288,7 @@ mod tests {
         assert_eq!((all.tail, all.since, all.follow), (None, None, false));
         let some = options_of(&["-f", "-n", "5", "--since", "10s", "web"]).unwrap();
         assert_eq!((some.tail, some.since, some.follow), (Some(5), Some(90_000), true));
+        assert_eq!(options_of(&["--until", "5s", "web"]).unwrap().until, Some(95_000));
         assert_eq!(options_of(&["-n", "x", "--since", "later", "web"]).unwrap_err().0.len(), 2);
     }
 }

@@ -64,6 +64,7 @@ pub async fn run(session: &Session, mut args: InitArgs) -> Result<(), CliError> 
     // An older daemon creates the cluster without the setting.
     if spec.node_access == Some(true)
         || spec.build_constraints.is_some()
+        || spec.log_retention.is_some()
         || !feature_level::of_cluster(&spec).is_empty()
     {
         check_feature_level(&spec, cluster.feature_level)?;

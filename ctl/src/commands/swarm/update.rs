@@ -4,15 +4,18 @@ use super::{Session, encryption, unlock_key};
 use crate::{
     args::swarm::{ClusterArgs, UpdateArgs},
     client::Client,
-    commands::{cluster_support, retry, volume_backups::policy},
+    commands::{alert, cluster_support, retry, volume_backups::policy},
     error::CliError,
-    output, spec,
+    output,
+    parse::alert_thresholds,
+    spec,
 };
 use docker_core::feature_level;
 use proto::{
     model::{
         Problems,
         cluster::{check_build_constraints, check_node_access},
+        log::LogRetention,
     },
     wire::{Cluster, ClusterSpec, GetClusterRequest, UpdateClusterRequest},
 };
@@ -22,6 +25,8 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     let mut problems = Problems::default();
     spec::read_acme_ca(&mut args.cluster.edge, |path| compose::text::read(path), &mut problems);
     spec::set_cluster(&args.cluster, &mut ClusterSpec::default(), &mut problems);
+    let thresholds = args.alert_threshold.as_deref().map(alert_thresholds::parse);
+    let thresholds = thresholds.and_then(|parsed| problems.take("--alert-threshold", parsed));
     problems.finish(())?;
     let volume_backup = args.volume_backup.as_deref().map(policy::for_cluster).transpose()?;
     let client = session.client().await?;
@@ -46,6 +51,9 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     }
     if let Some(request) = volume_backup {
         policy::set(session, &client, request).await?;
+    }
+    if let Some(thresholds) = thresholds {
+        alert::set_thresholds(session, &client, thresholds).await?;
     }
     change(&client, wanted).await?;
     session.printer.line("Swarm updated.")?;
@@ -97,6 +105,8 @@ pub fn check_feature_level(spec: &ClusterSpec, feature_level: u32) -> Result<(),
     problems.take("--node-access", check_node_access(spec.node_access.unwrap_or_default(), feature_level));
     let constraints = spec.build_constraints.as_ref().map_or(0, |constraints| constraints.list.len());
     problems.take("--build-constraint", check_build_constraints(constraints, feature_level));
+    let retention = spec.log_retention.map(LogRetention::from).unwrap_or_default();
+    problems.take("--log-retention", retention.check_level(feature_level));
     if let Err(more) = feature_level::check(&feature_level::of_cluster(spec), feature_level) {
         problems.0.extend(more.0);
     }

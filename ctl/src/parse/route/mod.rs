@@ -13,7 +13,7 @@ use std::collections::{BTreeSet, HashMap};
 
 const KEYS: &str = "host, path, port, exact-path, strip-path, protocol, tls, tls-secret, tls-key-secret, redirect, \
                     redirect-status, basic-auth, basic-auth-secret, allow, request-header, response-header, \
-                    sticky-cookie, max-body, timeout, rate-limit or max-requests";
+                    sticky-cookie, max-body, timeout, rate-limit, max-requests or access-log";
 
 const REPEATABLE: [&str; 4] = ["basic-auth", "allow", "request-header", "response-header"];
 
@@ -101,6 +101,13 @@ fn set(route: &mut Route, key: &str, value: &str) -> Result<(), RouteError> {
         "timeout" => route.timeout_ms = duration::parse_ms(value).map_err(|error| invalid(key, error))?,
         "rate-limit" => route.rate_limit = count()?,
         "max-requests" => route.max_requests = count()?,
+        "access-log" => {
+            route.no_access_log = match value {
+                "on" | "true" => false,
+                "off" | "false" => true,
+                _ => return Err(invalid(key, "expected on or off")),
+            }
+        }
         _ => return Err(RouteError::UnknownKey(key.chars().take(40).collect())),
     }
     Ok(())

@@ -68,6 +68,7 @@ fn options(route: &Route) -> Vec<(&'static str, String)> {
         ("timeout", text_if(route.timeout_ms > 0, &duration::go_text(route.timeout_ms))),
         ("rate-limit", count(route.rate_limit)),
         ("max-requests", count(route.max_requests)),
+        ("access-log", text_if(route.no_access_log, "off")),
     ]);
     options
 }

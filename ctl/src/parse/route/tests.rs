@@ -9,7 +9,7 @@ const EXAMPLES: &[&str] = &[
     "old.test,path=/a:1,redirect=https://shop.test,redirect-status=301",
     "shop.test:80,basic-auth-secret=users,allow=10.0.0.0/8,allow=192.0.2.7",
     "shop.test:80,request-header=cookie:,\"response-header=vary:a, b\"",
-    "shop.test:80,sticky-cookie=task,max-body=10m,timeout=30s,rate-limit=5,max-requests=9",
+    "shop.test:80,sticky-cookie=task,max-body=10m,timeout=30s,rate-limit=5,max-requests=9,access-log=off",
 ];
 
 #[test]

@@ -8,11 +8,12 @@ use crate::{
     actions, api,
     auth::Session,
     live,
+    load::Load,
     page::{Page, TaskTab},
     pages::{self, Visit},
     params::Params,
     terminal,
-    ui::{self, chart::History, layout},
+    ui::{self, layout},
 };
 use hyper::{Method, StatusCode};
 use std::time::Duration;
@@ -101,7 +102,7 @@ async fn get(
     if let Some(page) = path.strip_suffix(".txt").and_then(Page::parse)
         && let Some(target) = page.log_target()
     {
-        return live::logs::download(&session, target, params.filter()).await;
+        return live::logs::download(&session, target, &params).await;
     }
     let live_path = path.strip_prefix("live/");
     let Some(page) = Page::parse(live_path.unwrap_or(path)) else {
@@ -118,7 +119,7 @@ async fn get(
 
 async fn document(base: &str, visit: &Visit) -> Result<Response, Status> {
     let page = &visit.page;
-    let (app, outage, error) = match visit.render(History::default(), PAGE_TIMEOUT).await {
+    let (app, outage, error) = match visit.render(Load::default(), PAGE_TIMEOUT).await {
         Ok(rendered) => (rendered.app, None, rendered.rejection),
         Err(error) if error.code() == Code::Unauthenticated => return Err(error),
         Err(error) => (layout::without_data(page), Some(live::outage(&error)), Some(error)),

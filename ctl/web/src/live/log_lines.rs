@@ -3,7 +3,10 @@
 use crate::params::Filter;
 use docker_core::times::{rfc3339_millis, rfc3339_nanos};
 use maud::{Markup, html};
-use proto::wire::{LogChunk, LogOptions, log_line::Stream};
+use proto::{
+    model::access_log::Record,
+    wire::{LogChunk, log_line::Stream},
+};
 use std::collections::HashMap;
 
 /// The number of lines that a page keeps; `logs.js` has the same limit.
@@ -18,7 +21,7 @@ const TASK_COLORS: usize = 6;
 pub struct Line {
     at_ns: i64,
     task: String,
-    /// `stdout`, `stderr` or `warning`.
+    /// `stdout`, `stderr`, `warning`, or `error` for a 5xx response.
     source: &'static str,
     text: String,
 }
@@ -28,12 +31,26 @@ impl Line {
         format!("{} {} | {}\n", rfc3339_nanos(self.at_ns), self.task, self.text)
     }
 
+    /// Replaces the JSON of an access log record with its main fields.
+    pub fn summarize_request(&mut self) {
+        let Some(it) = Record::parse(self.text.as_bytes()) else { return };
+        let request = format!("{} {} {}{}", it.status, it.method, it.host, it.path);
+        let cost = format!("{} ms, {}", it.duration_ms, proto::byte_size::format(it.bytes));
+        let client = it.client.map(|client| client.to_string()).unwrap_or_default();
+        let fields: [&str; 6] = [&request, &cost, &client, &it.service, &it.request_id, &it.error];
+        let text = fields.into_iter().filter(|field| !field.is_empty()).collect::<Vec<_>>().join(" · ");
+        if it.status >= 500 {
+            self.source = "error";
+        }
+        self.text = printable(&text);
+    }
+
     fn to_html(&self) -> Markup {
         let time = rfc3339_millis(self.at_ns / NANOS_PER_MILLI);
         let color = self.task.bytes().map(usize::from).sum::<usize>() % TASK_COLORS;
         html! {
             div class={ "line " (self.source) } data-at=(self.at_ns / 1000) {
-                time title=(time) { (time.get(11..19).unwrap_or_default()) } " "
+                time title=(time) { (time.get(5..19).unwrap_or_default().replace('T', " ")) } " "
                 span class={ "task color-" (color) } title=(self.source) { (self.task) } " "
                 span.text {
                     @match self.text.char_indices().nth(LINE_CHARS_MAX) {
@@ -46,8 +63,8 @@ impl Line {
     }
 }
 
-/// Returns the lines of a chunk that match the filter, and its warning.
-pub fn of_chunk(chunk: &LogChunk, task: &str, filter: &Filter, now_ms: i64) -> Vec<Line> {
+/// Returns the lines of a chunk that contain all words in any case, and its warning.
+pub fn of_chunk(chunk: &LogChunk, task: &str, words: &str, now_ms: i64) -> Vec<Line> {
     let line =
         |at_ns, source, text: &str| Line { at_ns, task: task.to_owned(), source, text: printable(text) };
     let lines = chunk.lines.iter().map(|raw| {
@@ -57,7 +74,8 @@ pub fn of_chunk(chunk: &LogChunk, task: &str, filter: &Filter, now_ms: i64) -> V
     let warning = (!chunk.warning.is_empty()).then(|| {
         line(now_ms.saturating_mul(NANOS_PER_MILLI), "warning", &format!("warning: {}", chunk.warning))
     });
-    let matches = |line: &Line| filter.is_empty() || filter.matches(&format!("{task} {}", line.text));
+    let filter = Filter::new(words);
+    let matches = |line: &Line| filter.is_empty() || filter.matches(&line.text);
     lines.filter(matches).chain(warning).collect()
 }
 
@@ -100,21 +118,19 @@ impl Batch {
 /// The position in each task's log, so that a reopened stream repeats nothing. All maps are by task ID.
 #[derive(Default)]
 pub struct Cursor {
-    newest_ns: HashMap<String, i64>,
+    pub newest_ns: HashMap<String, i64>,
     resumed_ns: HashMap<String, i64>,
     warnings: HashMap<String, String>,
 }
 
 impl Cursor {
-    /// Returns the options for the next stream. The first one starts with `tail` lines of each task.
-    pub fn resume(&mut self, tail: u64) -> LogOptions {
+    /// Starts a stream. Returns the time in milliseconds at which a `Logs` stream continues.
+    pub fn resume(&mut self) -> Option<i64> {
         self.resumed_ns.clone_from(&self.newest_ns);
         // A task with a warning may be far behind the others, because its node was disconnected.
         let behind = self.warnings.keys().filter_map(|task| self.newest_ns.get(task));
         let oldest_ns = behind.chain(self.newest_ns.values().max()).min();
-        let since = oldest_ns.map(|at_ns| at_ns / NANOS_PER_MILLI - OVERLAP_MS);
-        let tail = if since.is_some() { LINES_SHOWN as u64 } else { tail };
-        LogOptions { follow: true, since, tail: Some(tail), ..Default::default() }
+        oldest_ns.map(|at_ns| at_ns / NANOS_PER_MILLI - OVERLAP_MS)
     }
 
     /// Records a chunk, and returns the part that is new.
@@ -139,7 +155,7 @@ impl Cursor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{fixtures::SCRIPT, params::Params};
+    use crate::fixtures::SCRIPT;
     use proto::wire::LogLine;
 
     fn chunk(times: std::ops::Range<i64>) -> LogChunk {
@@ -151,7 +167,7 @@ mod tests {
     fn a_resumed_log_repeats_no_line() {
         let mut cursor = Cursor::default();
         cursor.advance(chunk(0..3));
-        cursor.resume(10);
+        cursor.resume();
         assert_eq!(cursor.advance(chunk(1..5)), chunk(3..5));
     }
 
@@ -165,17 +181,29 @@ mod tests {
         cursor.advance(at("lost", 100_000));
         cursor.advance(LogChunk { task_id: "lost".into(), warning: "lost".into(), ..Default::default() });
         cursor.advance(at("live", 900_000));
-        assert_eq!(cursor.resume(10).since, Some(100_000 - OVERLAP_MS));
+        assert_eq!(cursor.resume(), Some(100_000 - OVERLAP_MS));
         cursor.advance(at("lost", 200_000));
-        assert_eq!(cursor.resume(10).since, Some(900_000 - OVERLAP_MS));
+        assert_eq!(cursor.resume(), Some(900_000 - OVERLAP_MS));
     }
 
     #[test]
     fn a_flood_of_markup_is_bounded_and_stays_text() {
         let mut batch = Batch::default();
-        batch.extend(of_chunk(&chunk(0..5000), "web.1", &Params::default().filter(), 0));
+        batch.extend(of_chunk(&chunk(0..5000), "web.1", "", 0));
         assert_eq!(batch.take().unwrap().0.matches("&lt;script&gt;").count(), LINES_SHOWN);
         assert!(batch.take().is_none());
+    }
+
+    #[test]
+    fn a_request_is_one_printable_line() {
+        let text =
+            r#"{"v":1,"status":502,"method":"GET","host":"a.test","path":"/\n","error":"refused"}"#.into();
+        let mut line = Line { at_ns: 0, task: String::new(), source: "stdout", text };
+        line.summarize_request();
+        assert_eq!(
+            (line.source, line.text.as_str()),
+            ("error", "502 GET a.test/\u{fffd} · 0 ms, 0 B · refused")
+        );
     }
 
     #[test]

@@ -1,118 +1,127 @@
-//! Follows and downloads the logs of a service or task.
+//! Follows and downloads the result of a log search.
 
 use super::{
     Browser, POLL, UPDATE_GAP, Update,
-    log_lines::{self, Batch, Cursor, LINES_SHOWN, Line},
+    log_lines::{Batch, Cursor, LINES_SHOWN, Line},
+    log_reader::Reader,
+    log_summary::Summary,
 };
 use crate::{
-    api::{self, Api},
+    api,
     auth::Session,
     http::response::{Response, TEXT},
-    now_ms, objects,
-    params::Filter,
+    log_query::{LogQuery, LogTarget},
+    now_ms,
+    params::Params,
 };
 use docker_core::log_order::LogOrder;
 use futures::stream;
-use proto::wire::{GetTaskRequest, LogChunk, LogOptions, LogsRequest};
-use std::collections::HashMap;
+use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
-use tonic::{Status, Streaming};
+use tonic::{Code, Status};
 
-/// The number of past lines of each task on a page without a filter.
-const TAIL: u64 = 200;
+/// The pause after a stream has ended without an error, as that of a finished job does. Each search runs on every node.
+const REOPEN_PERIOD: Duration = Duration::from_secs(10);
 
-/// An open log stream.
-struct Reader {
-    api: Api,
-    chunks: Streaming<LogChunk>,
-    /// Task names by ID.
-    names: HashMap<String, String>,
+/// The state of a page's log, which outlives the streams that fill it.
+#[derive(Default)]
+struct Viewer {
+    cursor: Cursor,
+    batch: Batch,
+    summary: Summary,
+    sent_summary: Option<Summary>,
 }
 
-impl Reader {
-    async fn open(api: Api, target: &str, options: LogOptions) -> Result<Self, Status> {
-        let options = Some(LogOptions { stdout: true, stderr: true, ..options });
-        let chunks = api.logs(LogsRequest { target: target.to_owned(), options }).await?;
-        Ok(Self { api, chunks, names: HashMap::new() })
-    }
-
-    async fn lines(&mut self, chunk: LogChunk, filter: &Filter) -> Vec<Line> {
-        let id = &chunk.task_id;
-        if chunk.lines.is_empty() && chunk.warning.is_empty() {
-            return Vec::new();
-        }
-        if !self.names.contains_key(id) {
-            // A task that was deleted meanwhile keeps its ID as its name.
-            let task = self.api.get_task(GetTaskRequest { task: id.clone() }).await;
-            self.names.insert(id.clone(), task.map_or_else(|_| id.clone(), |task| objects::task_name(&task)));
-        }
-        log_lines::of_chunk(&chunk, &self.names[id], filter, now_ms())
-    }
-}
-
-/// Sends new lines until it is cancelled. A change of leader ends the stream without an error, so it is always reopened.
-pub(super) async fn follow(session: &Session, target: &str, filter: Filter, browser: &Browser) {
-    let mut cursor = Cursor::default();
-    let tail = if filter.is_empty() { TAIL } else { LINES_SHOWN as u64 };
+/// Sends the matching lines, and reopens the stream after a failure or a leader change. Returns once a closed time
+/// range is complete, or if the query is invalid.
+pub(super) async fn follow(session: &Session, target: LogTarget, params: &Params, browser: &Browser) {
+    let mut viewer = Viewer::default();
+    let query = LogQuery::parse(target, params, now_ms());
     loop {
-        // The banner reports outages.
-        if let Ok((api, _)) = session.connect().await {
-            let mut batch = Batch::default();
-            let outcome = match Reader::open(api, target, cursor.resume(tail)).await {
-                Ok(reader) => relay(reader, &mut cursor, &filter, &mut batch, browser).await,
-                Err(error) => Err(error),
-            };
-            if let Err(error) = outcome {
-                let warning = format!("cannot follow the logs: {}; retrying", api::describe(&error));
-                let chunk = cursor.advance(LogChunk { warning, ..Default::default() });
-                batch.extend(log_lines::of_chunk(&chunk, "shoal", &filter, now_ms()));
+        let outcome = match &query {
+            Ok(query) => viewer.relay(session, query, browser).await,
+            Err(error) => Err(error.clone()),
+        };
+        let is_final = match &outcome {
+            Ok(()) => query.as_ref().is_ok_and(|query| !query.is_open_ended()),
+            Err(error) => error.code() == Code::InvalidArgument,
+        };
+        let next_step = if is_final { "" } else { "; retrying" };
+        viewer.summary.error =
+            outcome.err().map(|error| format!("cannot read the logs: {}{next_step}", api::describe(&error)));
+        viewer.flush(browser).await;
+        if is_final {
+            return;
+        }
+        sleep(if viewer.summary.error.is_some() { POLL } else { REOPEN_PERIOD }).await;
+    }
+}
+
+impl Viewer {
+    async fn relay(&mut self, session: &Session, query: &LogQuery, browser: &Browser) -> Result<(), Status> {
+        let (api, _) = session.connect().await?;
+        let mut reader = Reader::open(api, query, Some(&mut self.cursor)).await?;
+        self.summary =
+            Summary { lines: self.summary.lines, is_searching: reader.is_searching, ..Default::default() };
+        if !reader.is_search() {
+            self.summary
+                .gaps
+                .insert("the managers are too old to search removed tasks: upgrade them".to_owned());
+        }
+        loop {
+            let due = Instant::now() + UPDATE_GAP;
+            while Instant::now() < due
+                && let Ok(message) = timeout_at(due, reader.next_chunk()).await
+            {
+                self.summary.is_searching = reader.is_searching;
+                let Some(chunk) = message? else { return Ok(()) };
+                // Later warnings are events, and appear among the lines.
+                if reader.is_searching && !chunk.warning.is_empty() {
+                    self.summary.gaps.insert(chunk.warning);
+                    continue;
+                }
+                let mut lines = reader.lines(self.cursor.advance(chunk)).await;
+                if matches!(query.target, LogTarget::Requests(_)) {
+                    lines.iter_mut().for_each(Line::summarize_request);
+                }
+                self.summary.lines = (self.summary.lines + lines.len()).min(LINES_SHOWN);
+                self.batch.extend(lines);
             }
-            flush(&mut batch, browser).await;
+            self.flush(browser).await;
         }
-        sleep(POLL).await;
     }
-}
 
-async fn relay(
-    mut reader: Reader,
-    cursor: &mut Cursor,
-    filter: &Filter,
-    batch: &mut Batch,
-    browser: &Browser,
-) -> Result<(), Status> {
-    loop {
-        let due = Instant::now() + UPDATE_GAP;
-        while Instant::now() < due
-            && let Ok(message) = timeout_at(due, reader.chunks.message()).await
-        {
-            let Some(chunk) = message? else { return Ok(()) };
-            batch.extend(reader.lines(cursor.advance(chunk), filter).await);
+    async fn flush(&mut self, browser: &Browser) {
+        if let Some(lines) = self.batch.take() {
+            browser.send(Update::Logs(lines.0)).await;
         }
-        flush(batch, browser).await;
+        if self.sent_summary.as_ref() != Some(&self.summary) {
+            self.sent_summary = Some(self.summary.clone());
+            browser.send(Update::LogSummary(self.summary.view().0)).await;
+        }
     }
 }
 
-async fn flush(batch: &mut Batch, browser: &Browser) {
-    if let Some(lines) = batch.take() {
-        browser.send(Update::Logs(lines.0)).await;
-    }
-}
-
-/// Streams all stored lines that match the filter, as a text file.
-pub async fn download(session: &Session, target: &str, filter: Filter) -> Result<Response, Status> {
+/// Streams all stored lines that match, as a text file.
+pub async fn download(session: &Session, target: LogTarget, params: &Params) -> Result<Response, Status> {
+    let query = LogQuery::parse(target, params, now_ms())?;
     let (api, _) = session.connect().await?;
-    let reader = Reader::open(api, target, LogOptions::default()).await?;
-    let text = stream::try_unfold(Some((reader, LogOrder::new(false), filter)), |state| async move {
-        let Some((mut reader, mut order, filter)) = state else { return Ok(None) };
-        let (chunks, has_more) = match reader.chunks.message().await? {
+    let mut reader = Reader::open(api, &query, None).await?;
+    // An unknown service fails only here, which must precede the HTTP status.
+    let first = reader.next_chunk().await?;
+    let order = LogOrder::new(reader.is_search());
+    let text = stream::try_unfold(Some((reader, order, first)), |state| async move {
+        let Some((mut reader, mut order, next)) = state else { return Ok(None) };
+        let (chunks, has_more) = match next {
             Some(chunk) => (order.add(chunk), true),
             None => (order.rest(), false),
         };
         let mut text = String::new();
         for chunk in chunks {
-            text.extend(reader.lines(chunk, &filter).await.iter().map(Line::to_text));
+            text.extend(reader.lines(chunk).await.iter().map(Line::to_text));
         }
-        Ok::<_, Status>(Some((text, has_more.then_some((reader, order, filter)))))
+        let next = if has_more { reader.next_chunk().await? } else { None };
+        Ok::<_, Status>(Some((text, has_more.then_some((reader, order, next)))))
     });
     Ok(Response::stream(TEXT, text).header("content-disposition", "attachment"))
 }

@@ -1,15 +1,18 @@
 //! The stream of server-sent events that keeps one page current. All of its work ends when the browser disconnects.
 
+mod history;
 mod load;
 mod log_lines;
+mod log_reader;
+mod log_summary;
 pub mod logs;
 
 use crate::{
     api,
     http::response::Response,
-    page::{Page, ServiceTab},
+    load::{Load, Range},
+    page::{Page, RouteTab, ServiceTab},
     pages::Visit,
-    ui::chart::History,
 };
 use futures::FutureExt;
 use proto::wire::WatchEventsRequest;
@@ -43,6 +46,8 @@ enum Update {
     Stale(String),
     /// The HTML of new log lines.
     Logs(String),
+    /// The HTML that states how complete the log is.
+    LogSummary(String),
     /// The stream was not opened, for this reason.
     Rejected(String),
     LoggedOut,
@@ -56,6 +61,7 @@ impl Update {
             Self::Unchanged => ("unchanged", String::new()),
             Self::Stale(reason) => ("stale", reason),
             Self::Logs(html) => ("logs", html),
+            Self::LogSummary(html) => ("summary", html),
             Self::Rejected(reason) => ("rejected", reason),
             Self::LoggedOut => ("logout", String::new()),
         };
@@ -97,19 +103,15 @@ async fn run(visit: Visit, browser: Browser) {
         Ok(slot) => slot,
         Err(error) => return browser.send(Update::Rejected(outage(&error))).await,
     };
-    let (changed, history) = (Notify::new(), watch::Sender::new(History::default()));
+    let (changed, measured) = (Notify::new(), watch::Sender::new(Load::default()));
     let is_slow = matches!(visit.page, Page::Volumes | Page::Builds | Page::Audit);
     let sources = async {
-        match (&visit.page, visit.page.log_target()) {
-            (_, Some(target)) => logs::follow(&visit.session, target, visit.params.filter(), &browser).await,
-            (Page::Service(name, ServiceTab::Overview), _) => {
-                tokio::join!(
-                    follow_events(&visit, &changed),
-                    load::sample(&visit.session, name, &history, &changed)
-                );
+        match visit.page.log_target() {
+            Some(target) => logs::follow(&visit.session, target, &visit.params, &browser).boxed().await,
+            None if is_slow => {}
+            None => {
+                tokio::join!(follow_events(&visit, &changed), measure(&visit, &measured, &changed));
             }
-            _ if is_slow => {}
-            _ => follow_events(&visit, &changed).await,
         }
         browser.0.closed().await;
     };
@@ -118,10 +120,26 @@ async fn run(visit: Visit, browser: Browser) {
         () = browser.0.closed() => return,
         () = sources => return,
         () = visit.session.ended() => {}
-        () = refresh(&visit, if is_slow { SLOW_POLL } else { POLL }, &changed, &history, &browser) => {}
+        () = refresh(&visit, if is_slow { SLOW_POLL } else { POLL }, &changed, &measured, &browser) => {}
     }
     // A browser that misses this finds out when it reconnects.
     let _ = browser.0.try_send(Update::LoggedOut);
+}
+
+/// Keeps the load current, if the page shows any.
+async fn measure(visit: &Visit, measured: &watch::Sender<Load>, changed: &Notify) {
+    let range = Range::selected(&visit.page, &visit.params);
+    match &visit.page {
+        Page::Service(name, _) if range == Range::LIVE => {
+            load::sample(&visit.session, name, measured, changed).await
+        }
+        Page::Overview
+        | Page::Nodes
+        | Page::Node(_)
+        | Page::Service(_, ServiceTab::Overview)
+        | Page::Route(_, RouteTab::Overview) => history::poll(visit, range, measured, changed).await,
+        _ => {}
+    }
 }
 
 /// Renders the page after each change. Returns when the cluster no longer accepts the user.
@@ -129,13 +147,13 @@ async fn refresh(
     visit: &Visit,
     poll: Duration,
     changed: &Notify,
-    history: &watch::Sender<History>,
+    measured: &watch::Sender<Load>,
     browser: &Browser,
 ) {
     let (mut shown, mut is_stale) = (String::new(), false);
     loop {
-        let (started, history) = (Instant::now(), history.borrow().clone());
-        let mut rendering = visit.render(history, REFRESH_TIMEOUT);
+        let (started, measured) = (Instant::now(), measured.borrow().clone());
+        let mut rendering = visit.render(measured, REFRESH_TIMEOUT);
         let outcome = match timeout(STALE_AFTER, &mut rendering).await {
             Ok(outcome) => outcome,
             Err(_) => {

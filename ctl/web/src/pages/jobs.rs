@@ -28,7 +28,7 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
     jobs.sort_by(|a, b| service_name(a).cmp(service_name(b)));
     Ok(html! {
         (cx.heading("One-off and scheduled workloads.", ui::nothing()))
-        (LIST.view(cx, &jobs, services::keywords, |job| row(cx, job)))
+        (LIST.view(cx, &jobs, |job| services::keywords(cx, job), |job| row(cx, job)))
     })
 }
 

@@ -1,8 +1,10 @@
 //! The pages. In each module, `load` calls the API and passes the responses to pure views.
 
+mod alerts;
 mod audit;
 mod builds;
 mod certificates;
+mod charts;
 pub mod deploy;
 mod events;
 mod images;
@@ -13,7 +15,8 @@ mod networks;
 mod node;
 mod nodes;
 mod overview;
-mod releases;
+pub mod releases;
+mod route;
 mod routes;
 mod secrets;
 mod service;
@@ -27,15 +30,16 @@ mod volumes;
 use crate::{
     api::{self, Api},
     auth::Session,
+    load::Load,
     now_ms,
-    page::Page,
+    page::{Page, RouteTab},
     params::Params,
-    ui::{Context, chart::History, format::sentence, layout},
+    ui::{Context, format::sentence, layout},
     wording::Wording,
 };
 use futures::{FutureExt, future::BoxFuture};
 use maud::Markup;
-use proto::wire::PayloadKind;
+use proto::wire::{Incident, PayloadKind};
 use std::{
     future::ready,
     sync::{
@@ -74,18 +78,19 @@ impl Visit {
     }
 
     /// Renders the current state. Fails if that is unknown.
-    pub fn render(&self, history: History, timeout: Duration) -> BoxFuture<'_, Result<Rendered, Status>> {
-        let rendering = tokio::time::timeout(timeout, self.fetch_and_render(history));
+    pub fn render(&self, measured: Load, timeout: Duration) -> BoxFuture<'_, Result<Rendered, Status>> {
+        let rendering = tokio::time::timeout(timeout, self.fetch_and_render(measured));
         rendering.map(|outcome| outcome.map_err(|_| self.timed_out())?).boxed()
     }
 
-    async fn fetch_and_render(&self, history: History) -> Result<Rendered, Status> {
+    async fn fetch_and_render(&self, measured: Load) -> Result<Rendered, Status> {
         self.has_quorum.store(false, Ordering::Relaxed);
         let (api, caller) = self.session.connect().await?;
         self.has_quorum.store(true, Ordering::Relaxed);
         let (page, params, wording) = (self.page.clone(), self.params.clone(), self.wording.clone());
-        let cx = Context { page, params, caller, now_ms: now_ms(), wording };
-        let (content, rejection) = match load(&api, &cx, &history).await {
+        let incidents = incidents(&api, &page).await?;
+        let cx = Context { page, params, caller, now_ms: now_ms(), incidents, wording };
+        let (content, rejection) = match load(&api, &cx, &measured).await {
             Ok(content) => (content, None),
             Err(error) if api::is_rejection(&error) => {
                 let title =
@@ -98,6 +103,22 @@ impl Visit {
     }
 }
 
+/// Returns the incidents for a page that shows the health of objects. The overview runs the checks itself.
+async fn incidents(api: &Api, page: &Page) -> Result<Vec<Incident>, Status> {
+    match page {
+        Page::Services
+        | Page::Service(..)
+        | Page::Stacks
+        | Page::Stack(_)
+        | Page::StackLogs(_)
+        | Page::Node(_)
+        | Page::Route(_, RouteTab::Overview) => {
+            Ok(health::Status::of(&health::observe(api.0.clone()).await?, now_ms()).incidents())
+        }
+        _ => Ok(Vec::new()),
+    }
+}
+
 fn timeout_error(has_quorum: bool) -> Status {
     if has_quorum {
         Status::internal("the cluster is reachable, but this page's data takes too long to load")
@@ -106,24 +127,26 @@ fn timeout_error(has_quorum: bool) -> Status {
     }
 }
 
-fn load<'a>(api: &'a Api, cx: &'a Context, history: &'a History) -> BoxFuture<'a, Result<Markup, Status>> {
+fn load<'a>(api: &'a Api, cx: &'a Context, measured: &'a Load) -> BoxFuture<'a, Result<Markup, Status>> {
     match &cx.page {
         page if !cx.caller.may_open(page) => {
             let reason =
                 format!("your role ({}) cannot open this page: ask an admin for access", cx.caller.access());
             ready(Err(Status::permission_denied(reason))).boxed()
         }
-        Page::Overview => overview::load(api, cx).boxed(),
+        Page::Overview => overview::load(api, cx, measured).boxed(),
+        Page::Alerts => alerts::load(api, cx).boxed(),
         Page::Services => services::load(api, cx).boxed(),
-        Page::Service(name, tab) => service::load(api, cx, name, *tab, history).boxed(),
+        Page::Service(name, tab) => service::load(api, cx, name, *tab, measured).boxed(),
         Page::Task(id, tab) => task::load(api, cx, id, *tab).boxed(),
         Page::Stacks => stacks::load(api, cx).boxed(),
-        Page::Stack(name) => stacks::load_one(api, cx, name).boxed(),
+        Page::Stack(name) | Page::StackLogs(name) => stacks::load_one(api, cx, name).boxed(),
         Page::Deploy => ready(Ok(deploy::view(cx))).boxed(),
         Page::Jobs => jobs::load(api, cx).boxed(),
-        Page::Nodes => nodes::load(api, cx).boxed(),
-        Page::Node(id) => node::load(api, cx, id).boxed(),
+        Page::Nodes => nodes::load(api, cx, measured).boxed(),
+        Page::Node(id) => node::load(api, cx, id, measured).boxed(),
         Page::Routes => routes::load(api, cx).boxed(),
+        Page::Route(host, tab) => route::load(api, cx, host, *tab, measured).boxed(),
         Page::Certificates => certificates::load(api, cx).boxed(),
         Page::Networks => networks::load(api, cx).boxed(),
         Page::Volumes => volumes::load(api, cx).boxed(),

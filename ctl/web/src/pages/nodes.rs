@@ -1,7 +1,8 @@
-//! The list of nodes, with their capacity.
+//! The list of nodes, with their usage and reservations.
 
 use crate::{
     api::Api,
+    load::Load,
     page::Page,
     ui::{
         self, Context, Tone, format,
@@ -15,20 +16,21 @@ use proto::wire::{ListAllocationsRequest, ListNodesRequest, Node, NodeAllocation
 use std::collections::HashMap;
 use tonic::Status;
 
-const LIST: List<7> = List {
+const LIST: List<8> = List {
     noun: "nodes",
-    columns: ["Name", "Status", "Role", "Address", "Tasks", "CPUs reserved", "Memory reserved"],
+    columns: ["Name", "Status", "Role", "Address", "Tasks", "CPUs", "Memory", "Disk"],
     hint: ("Print the command that joins a node:", "shoal swarm join-token worker"),
 };
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, load: &Load) -> Result<Markup, Status> {
     let fleet = Fleet::fetch(api).await?;
     let keywords =
         |node: &Node| [hostname(node), &node.id, role(node), address(node), status::node(node).1].join(" ");
     let scope = if cx.caller.stacks.is_empty() { "tasks" } else { "your stacks" };
     Ok(html! {
-        (cx.heading(&format!("The cluster's machines, and the capacity that {scope} reserve."), ui::nothing()))
-        (LIST.view(cx, &fleet.nodes, keywords, |node| fleet.row(node)))
+        (cx.heading(&format!("The cluster's machines, their usage, and the capacity that {scope} reserve."), ui::nothing()))
+        (super::charts::failure(load))
+        (LIST.view(cx, &fleet.nodes, keywords, |node| fleet.row(node, load)))
     })
 }
 
@@ -51,17 +53,17 @@ impl Fleet {
     }
 
     /// Renders the first `count` nodes.
-    pub fn summary(&self, count: usize) -> Markup {
+    pub fn summary(&self, count: usize, load: &Load) -> Markup {
         let body = html! {
-            (table(LIST.columns, self.nodes.iter().take(count).map(|node| self.row(node))))
+            (table(LIST.columns, self.nodes.iter().take(count).map(|node| self.row(node, load))))
             @if self.nodes.len() > count { p { (ui::link(&Page::Nodes, &format!("All {} nodes", self.nodes.len()))) } }
         };
         ui::section("Nodes", body)
     }
 
-    fn row(&self, node: &Node) -> Row<7> {
+    fn row(&self, node: &Node, load: &Load) -> Row<8> {
         let allocation = self.allocations.get(&node.id).copied().unwrap_or_default();
-        let [cpus, memory] = capacity(node, allocation);
+        let [cpus, memory, disk] = capacity(node, allocation, load);
         let cells = [
             ui::link(&Page::Node(node.id.clone()), name(node)),
             status::node(node).badge(),
@@ -70,6 +72,7 @@ impl Fleet {
             ui::text(allocation.tasks),
             cpus,
             memory,
+            disk,
         ];
         Row(node.id.clone(), cells)
     }
@@ -90,14 +93,28 @@ pub fn address(node: &Node) -> &str {
     node.status.as_ref().map_or("", |status| &status.addr)
 }
 
-/// Renders the reserved share of a node's CPUs and memory.
-pub fn capacity(node: &Node, allocation: NodeAllocation) -> [Markup; 2] {
+/// Renders the use of a node's CPUs, memory and disk, and the reservations.
+pub fn capacity(node: &Node, allocation: NodeAllocation, load: &Load) -> [Markup; 3] {
     let (cpus, memory) = node.description.as_ref().map_or((0, 0), |it| (it.nano_cpus, it.memory_bytes));
-    let meter = |part, whole, unit: fn(u64) -> String| {
-        ui::meter(part, whole, &format!("{} / {}", unit(part), unit(whole)))
+    let usage = load.usage.get(&node.id).copied().unwrap_or_default();
+    let cell = |used: Option<u64>, whole: u64, detail: String| {
+        html! {
+            @if let Some(used) = used {
+                (ui::meter(used, whole, &format!("{:.0}% used", used as f64 * 100.0 / whole.max(1) as f64)))
+            } @else {
+                span.muted { "–" }
+            }
+            (ui::detail(&detail))
+        }
+    };
+    let reserved = |part: u64, whole: u64, unit: fn(u64) -> String| {
+        format!("{} of {} reserved", unit(part), unit(whole))
     };
     [
-        meter(allocation.reserved_nano_cpus, cpus, format::cpus),
-        meter(allocation.reserved_memory_bytes, memory, format::bytes),
+        cell(usage.nano_cpus, cpus, reserved(allocation.reserved_nano_cpus, cpus, format::cpus)),
+        cell(usage.memory_bytes, memory, reserved(allocation.reserved_memory_bytes, memory, format::bytes)),
+        usage.disk_bytes.map_or_else(ui::nothing, |(used, total)| {
+            cell(Some(used), total, format!("{} free", format::bytes(total.saturating_sub(used))))
+        }),
     ]
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     api::Api,
-    page::Page,
+    page::{Page, RouteTab},
     ui::{
         self, Context, Tone,
         list::{List, Row, table},
@@ -13,9 +13,9 @@ use maud::{Markup, html};
 use proto::wire::{ListRoutesRequest, ListedRoute, route_tls::Mode};
 use tonic::Status;
 
-const LIST: List<4> = List {
+const LIST: List<5> = List {
     noun: "routes",
-    columns: ["URL", "Target", "Backends", "Certificate"],
+    columns: ["URL", "Target", "Backends", "Certificate", "Traffic"],
     hint: ("Serve a service over HTTPS:", "shoal service update --route-add app.example.com:80 web"),
 };
 
@@ -47,7 +47,7 @@ fn url(listed: &ListedRoute) -> String {
     format!("{scheme}://{}{}", route.host, if route.path == "/" { "" } else { &route.path })
 }
 
-fn row(listed: &ListedRoute) -> Row<4> {
+fn row(listed: &ListedRoute) -> Row<5> {
     let (url, route) = (url(listed), listed.route.clone().unwrap_or_default());
     let (target, backends) = match &route.redirect {
         _ if listed.dashboard => (ui::text("Dashboard"), ui::nothing()),
@@ -61,7 +61,13 @@ fn row(listed: &ListedRoute) -> Row<4> {
     let link = html! { @if route.host.starts_with('*') { (url) } @else { a href=(url) target="_blank" rel="noreferrer" { (url) } } };
     let certificate =
         listed.certificate.as_ref().map(|it| status::certificate(it).badge()).unwrap_or_default();
-    Row(format!("{url}-{}-{}", route.exact_path, listed.service_id), [link, target, backends, certificate])
+    let tab = |tab, title: &str| ui::link(&Page::Route(route.host.clone(), tab), title);
+    let traffic =
+        html! { div.buttons { (tab(RouteTab::Overview, "Charts")) (tab(RouteTab::Requests, "Requests")) } };
+    Row(
+        format!("{url}-{}-{}", route.exact_path, listed.service_id),
+        [link, target, backends, certificate, traffic],
+    )
 }
 
 fn backends(listed: &ListedRoute) -> Markup {

@@ -31,19 +31,19 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
 
 pub fn list(cx: &Context, mut services: Vec<&Service>) -> Markup {
     services.sort_by_key(|service| service_name(service));
-    LIST.view(cx, &services, |service| keywords(service), |service| row(cx, service))
+    LIST.view(cx, &services, |service| keywords(cx, service), |service| row(cx, service))
 }
 
-pub fn keywords(service: &Service) -> String {
-    [service_name(service), service_stack(service), image(service.spec.as_ref()), status::service(service).1]
-        .join(" ")
+pub fn keywords(cx: &Context, service: &Service) -> String {
+    let state = status::checked_service(service, &cx.incidents).1;
+    [service_name(service), service_stack(service), image(service.spec.as_ref()), state].join(" ")
 }
 
 fn row(cx: &Context, service: &Service) -> Row<6> {
     let name = service_name(service);
     let cells = [
         ui::link(&Page::service(name), name),
-        status::service(service).badge(),
+        status::checked_service(service, &cx.incidents).badge(),
         task_meter(service),
         ui::code(image(service.spec.as_ref())),
         ports(service),

@@ -1,13 +1,13 @@
 //! The list of stacks, and the page of one.
 
-use super::{deploy, releases, routes, services};
+use super::{deploy, logs, releases, routes, services};
 use crate::{
     actions::{Action, Kind},
     api::Api,
     objects::service_stack,
     page::Page,
     ui::{
-        self, Context, Tone,
+        self, Context, Tone, incident,
         list::{List, Row},
         status::{self, Health},
     },
@@ -34,7 +34,7 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
         by_stack.entry(service_stack(service)).or_default().push(service);
     }
     let members = |stack: &Stack| by_stack.get(name(stack)).map_or(&[][..], Vec::as_slice);
-    let keywords = |stack: &Stack| format!("{} {}", name(stack), health(stack, members(stack)).1);
+    let keywords = |stack: &Stack| format!("{} {}", name(stack), health(cx, stack, members(stack)).1);
     Ok(html! {
         (cx.heading("Applications that are deployed from Compose files.", deploy::button(cx, "")))
         (LIST.view(cx, &listed.stacks, keywords, |stack| row(cx, stack, members(stack))))
@@ -55,10 +55,16 @@ pub async fn load_one(api: &Api, cx: &Context, stack: &str) -> Result<Markup, St
         @if cx.caller.may_change(name) { (Action::new(Kind::RemoveStack, name).button()) (deploy::button(cx, name)) }
     };
     Ok(html! {
-        (ui::object_heading(&Page::Stacks, name, health(&stack, &members).badge(), buttons))
-        (ui::section("Services", services::list(cx, members)))
-        (routes::section(&listed.routes))
-        (releases::section(cx, name, &history))
+        (ui::object_heading(&Page::Stacks, name, health(cx, &stack, &members).badge(), buttons))
+        (cx.tabs(&[(Page::Stack(name.to_owned()), "Overview"), (Page::StackLogs(name.to_owned()), "Logs")]))
+        @if cx.page.log_target().is_some() {
+            (logs::view(cx))
+        } @else {
+            (incident::list(&cx.incidents, &|part| part.stack == name))
+            (ui::section("Services", services::list(cx, members)))
+            (routes::section(&listed.routes))
+            (releases::section(cx, name, &history))
+        }
     })
 }
 
@@ -67,8 +73,8 @@ fn name(stack: &Stack) -> &str {
 }
 
 /// Returns the status of the worst service. A stack is down only if nothing of it runs.
-fn health(stack: &Stack, members: &[&Service]) -> Health {
-    match members.iter().copied().map(status::service).min() {
+fn health(cx: &Context, stack: &Stack, members: &[&Service]) -> Health {
+    match members.iter().map(|service| status::checked_service(service, &cx.incidents)).min() {
         _ if stack.removing => Health(Tone::Busy, "removing"),
         Some(Health(Tone::Bad, _)) if members.iter().any(|it| it.running_tasks > 0) => {
             Health(Tone::Warning, "degraded")
@@ -82,7 +88,7 @@ fn row(cx: &Context, stack: &Stack, members: &[&Service]) -> Row<5> {
     let desired = members.iter().map(|service| u64::from(status::expected_tasks(service))).sum();
     let cells = [
         ui::stack_link(name(stack)),
-        health(stack, members).badge(),
+        health(cx, stack, members).badge(),
         ui::text(members.len()),
         ui::meter(running, desired, &format!("{running}/{desired}")),
         html! { @if stack.updated_at > 0 { (cx.time(stack.updated_at)) } },

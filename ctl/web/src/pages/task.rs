@@ -17,7 +17,7 @@ pub async fn load(api: &Api, cx: &Context, id: &str, tab: TaskTab) -> Result<Mar
     let task = api.get_task(GetTaskRequest { task: id.to_owned() }).await?;
     let body = match tab {
         TaskTab::Overview => overview(cx, &task, &api.list_nodes(ListNodesRequest {}).await?.nodes),
-        TaskTab::Logs => logs::view(cx, id),
+        TaskTab::Logs => logs::view(cx),
         TaskTab::Terminal => terminal(&task),
     };
     Ok(html! {
@@ -28,7 +28,7 @@ pub async fn load(api: &Api, cx: &Context, id: &str, tab: TaskTab) -> Result<Mar
 }
 
 fn overview(cx: &Context, task: &Task, nodes: &[Node]) -> Markup {
-    let (reported, reason) = (task.status.clone().unwrap_or_default(), cx.wording.task_reason(task));
+    let (reported, reason) = (task.status.clone().unwrap_or_default(), health::task_reason(task));
     let addresses: Vec<&str> = task.addresses.iter().map(|address| address.ipv4.as_str()).collect();
     let facts = [
         ("ID", ui::code(&task.id)),

@@ -49,7 +49,7 @@ fn row(cx: &Context, task: &Task, nodes: &[Node]) -> Row<6> {
     let shortcut = |tab, icon: Icon, label: String| html! { a.icon-button href=(page(tab).url()) aria-label=(label) title=(label) { (icon) } };
     let cells = [
         html! { a.muted[is_replaced(task)] href=(page(TaskTab::Overview).url()) { (name) } },
-        html! { (status::task(task).badge()) (ui::detail(&cx.wording.task_reason(task))) },
+        html! { (status::task(task).badge()) (ui::detail(&health::task_reason(task))) },
         placement(task, nodes),
         ui::code(&format!("{:.12}", task.id)),
         cx.time(task.status.as_ref().map_or(task.created_at, |status| status.at)),

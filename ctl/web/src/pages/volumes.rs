@@ -36,7 +36,7 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
     Ok(html! {
         (cx.heading("Persistent data on all nodes.", ui::nothing()))
         (ui::missing_nodes(&listed.failures))
-        (notices(cx, &listed.volumes, &backups))
+        (notices(&listed.volumes, &backups))
         (LIST.view(cx, &listed.volumes, keywords, |it| row(cx, it, &backups)))
     })
 }
@@ -49,10 +49,10 @@ fn backup_of<'a>(
 }
 
 /// Renders the backup problems with their remedies, the running operations, and the count of unprotected volumes.
-fn notices(cx: &Context, copies: &[ClusterVolume], backups: &ListVolumeBackupsResponse) -> Markup {
+fn notices(copies: &[ClusterVolume], backups: &ListVolumeBackupsResponse) -> Markup {
     let problems = copies.iter().filter_map(|copy| {
         let is_lost = copy.status() == cluster_volume::Status::Lost;
-        Some((copy.name(), cx.wording.backup_problem(backups, backup_of(copy, backups)?, is_lost)?))
+        Some((copy.name(), health::backup_problem(backups, backup_of(copy, backups)?, is_lost)?))
     });
     let running = backups.operations.iter().filter(|operation| !operation.is_finished);
     let unprotected = backups.volumes.iter().filter(|volume| volume.is_unprotected).count();
@@ -111,8 +111,8 @@ fn last_backup(cx: &Context, volume: &VolumeBackupStatus) -> Markup {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{context, text};
-    use proto::wire::{Level, VolumeSummary};
+    use crate::fixtures::text;
+    use proto::wire::VolumeSummary;
 
     #[test]
     fn only_the_copy_on_the_failed_node_gets_the_restore_command() {
@@ -125,11 +125,16 @@ mod tests {
             name: "db".into(),
             node_id: "w2".into(),
             is_unreachable: true,
-            error: "w2 is down".into(),
+            hostname: "w2".into(),
+            services: vec!["db".into()],
+            snapshots: vec![Default::default()],
             ..Default::default()
         };
         let backups = ListVolumeBackupsResponse { volumes: vec![failed], ..Default::default() };
-        let view = notices(&context(Level::Viewer, ""), &copies, &backups);
-        assert_eq!(text(view), "db: w2 is down shoal volume restore db");
+        let view = notices(&copies, &backups);
+        assert_eq!(
+            text(view),
+            "db: its node w2 is down; last snapshot less than a second ago shoal volume restore --node NODE db"
+        );
     }
 }

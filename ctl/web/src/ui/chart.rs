@@ -1,88 +1,103 @@
-//! SVG charts of a service's load.
+//! An SVG chart of one series over time.
 
-use super::{Tone, format, missing_nodes, notice};
-use crate::rates::Rates;
+use super::format;
+use crate::load::Mark;
 use maud::{Markup, html};
-use proto::wire::NodeFailure;
 
-const WINDOW_MS: i64 = 5 * 60_000;
 /// The height of the largest value, in percent of the chart's.
 const PEAK_HEIGHT: f64 = 85.0;
 
-/// The load since a page was opened.
-#[derive(Clone, Default)]
-pub struct History {
-    /// With their times in Unix milliseconds, the oldest first.
-    pub samples: Vec<(i64, Rates)>,
-    pub missing: Vec<NodeFailure>,
-    pub error: Option<String>,
+/// The time axis that a page's charts share.
+pub struct Axis<'a> {
+    pub start_ms: i64,
+    pub end_ms: i64,
+    /// The line is interrupted between points that are further apart.
+    pub step_ms: i64,
+    pub marks: &'a [Mark],
 }
 
-impl History {
-    pub fn push(&mut self, at_ms: i64, rates: Rates) {
-        self.samples.retain(|(then, _)| (1..=WINDOW_MS).contains(&(at_ms - then)));
-        self.samples.push((at_ms, rates));
-    }
+pub struct Chart {
+    pub title: &'static str,
+    /// A class of the stylesheet.
+    pub color: &'static str,
+    /// The value in the caption.
+    pub headline: Option<f64>,
+    pub unit: fn(f64) -> String,
+    /// Times and values, the oldest first.
+    pub points: Vec<(i64, f64)>,
+}
 
-    /// Renders the charts. Requests are counted only on routes.
-    pub fn view(&self, has_routes: bool) -> Markup {
-        let rate = |value| format!("{}/s", format::decimal(value));
-        html! {
-            @if let Some(error) = &self.error { (notice(Tone::Warning, format!("Cannot measure the load: {error}"))) }
-            (missing_nodes(&self.missing))
-            div #charts .charts {
-                (self.chart("CPU", |it| it.cpus * 100.0, |value| format!("{}%", format::decimal(value))))
-                (self.chart("Memory", |it| it.memory_bytes as f64, |value| format::bytes(value as u64)))
-                @if has_routes {
-                    (self.chart("Requests", |it| it.responses.iter().sum(), rate))
-                    (self.chart("5xx responses", |it| it.responses[4], rate))
-                }
-            }
-        }
+impl Axis<'_> {
+    /// Returns the position of a time, from 0 to 100.
+    fn x(&self, at_ms: i64) -> f64 {
+        let span = (self.end_ms - self.start_ms).max(1) as f64;
+        (at_ms.saturating_sub(self.start_ms) as f64 / span * 100.0).clamp(0.0, 100.0)
     }
+}
 
-    fn chart(&self, title: &str, select: fn(&Rates) -> f64, unit: fn(f64) -> String) -> Markup {
-        let series: Vec<_> = self.samples.iter().map(|(at, rates)| (*at, select(rates))).collect();
-        let peak = series.iter().map(|(_, value)| *value).fold(0.0, f64::max);
+impl Chart {
+    pub fn view(&self, axis: &Axis<'_>) -> Markup {
+        let unit = self.unit;
+        let peak = self.points.iter().copied().max_by(|a, b| a.1.total_cmp(&b.1));
         html! {
-            figure.card.chart {
-                figcaption { (title) strong { (series.last().map_or("–".to_owned(), |(_, value)| unit(*value))) } }
-                @if let [(start, _), .., (end, _)] = series[..] {
-                    @let line = points(&series, start, end, peak);
-                    svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true" {
-                        polygon points={ "0,100 " (line) " 100,100" } {}
-                        polyline points=(line) {}
-                    }
-                    p.axis { span { "Last " ((end - start) / 1000) "s" } span { "Peak " (unit(peak)) } }
+            figure class={ "card chart " (self.color) } {
+                figcaption { (self.title) strong { (self.headline.map_or_else(|| "–".to_owned(), unit)) } }
+                @if let Some((peak_at, peak)) = peak {
+                    p { "Peak " (unit(peak)) @if peak > 0.0 { " at " (format::minute(peak_at)) } }
+                    (self.plot(axis, peak))
+                    p.axis { span { (format::minute(axis.start_ms)) } span { (format::minute(axis.end_ms)) } }
                 } @else {
-                    p.waiting { "Measuring…" }
+                    p.waiting { "No samples" }
                 }
             }
         }
     }
-}
 
-/// Scales a series to a square of 100 by 100. The scale covers at least one unit, so that noise stays flat.
-fn points(series: &[(i64, f64)], start: i64, end: i64, peak: f64) -> String {
-    let point = |(at, value): &(i64, f64)| {
-        let x = (at - start) as f64 / (end - start) as f64 * 100.0;
-        format!("{x:.1},{:.1}", 100.0 - value / peak.max(1.0) * PEAK_HEIGHT)
-    };
-    series.iter().map(point).collect::<Vec<_>>().join(" ")
+    /// Scales the series to a square of 100 by 100. The scale covers at least one unit, so that noise stays flat.
+    fn plot(&self, axis: &Axis<'_>, peak: f64) -> Markup {
+        let unit = self.unit;
+        let x = |at: i64| format!("{:.1}", axis.x(at));
+        let point = |(at, value): &(i64, f64)| {
+            format!("{},{:.1}", x(*at), 100.0 - value / peak.max(1.0) * PEAK_HEIGHT)
+        };
+        let runs = self.points.chunk_by(|a, b| b.0.saturating_sub(a.0) <= axis.step_ms);
+        let width = x(axis.start_ms.saturating_add(axis.step_ms));
+        html! {
+            svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true" {
+                @for run in runs {
+                    // A single point is repeated, and so drawn as a dot.
+                    @let line = run.iter().cycle().take(run.len().max(2)).map(point).collect::<Vec<_>>().join(" ");
+                    polygon points={ (x(run[0].0)) ",100 " (line) " " (x(run[run.len() - 1].0)) ",100" } {}
+                    polyline.dot[run.len() == 1] points=(line) {}
+                }
+                // The nested element clips the tooltips' areas.
+                svg {
+                    @for (at, value) in &self.points {
+                        rect x=(x(*at)) width=(width) height="100" { title { (format::minute(*at)) ": " (unit(*value)) } }
+                    }
+                }
+                @for mark in axis.marks {
+                    line.mark x1=(x(mark.at_ms)) x2=(x(mark.at_ms)) y2="100" { title { (mark.title) } }
+                }
+            }
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::text;
 
     #[test]
-    fn charts_cover_the_window_and_state_their_values() {
-        let mut history = History::default();
-        for (at, cpus) in [(-WINDOW_MS, 9.0), (1000, 0.5), (3000, 0.0)] {
-            history.push(at, Rates { cpus, ..Rates::default() });
+    fn a_gap_interrupts_the_line_and_a_release_is_marked() {
+        let points = vec![(0, 50.0), (10, 0.0), (90, 0.0)];
+        let chart = Chart { title: "CPU", color: "blue", headline: None, unit: format::decimal, points };
+        let marks = [Mark { at_ms: 25, title: "shop release 2".into(), url: String::new() }];
+        let svg = chart.view(&Axis { start_ms: 0, end_ms: 100, step_ms: 10, marks: &marks }).0;
+        for part in
+            ["\"0.0,15.0 10.0,100.0\"", "\"90.0,100.0 90.0,100.0\"", "x1=\"25.0\"", "Peak 50 at 01-01 00:00"]
+        {
+            assert!(svg.contains(part), "{part} in {svg}");
         }
-        assert_eq!(text(history.view(false)), "CPU 0% Last 2s Peak 50% Memory 0 B Last 2s Peak 0 B");
-        assert!(history.view(false).0.contains("\"0.0,15.0 100.0,100.0\""));
     }
 }

@@ -1,5 +1,6 @@
 //! Compact text for numbers, times and commands.
 
+use docker_core::times::rfc3339_millis;
 pub use proto::{byte_size::format as bytes, shell::quote_if_needed as shell_word};
 
 pub fn cpus(nano_cpus: u64) -> String {
@@ -14,6 +15,11 @@ pub fn decimal(value: f64) -> String {
         _ => 1.0,
     };
     ((value * scale).round() / scale).to_string()
+}
+
+/// Formats `01-31 23:00`, in UTC.
+pub fn minute(at_ms: i64) -> String {
+    rfc3339_millis(at_ms).get(5..16).unwrap_or_default().replace('T', " ")
 }
 
 /// Formats `5m ago` or `in 3d`.

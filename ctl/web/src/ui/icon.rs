@@ -5,6 +5,7 @@ use maud::{Markup, Render, html};
 #[derive(Debug, Clone, Copy)]
 pub enum Icon {
     Back,
+    Bell,
     Bricks,
     Certificate,
     Check,
@@ -40,6 +41,7 @@ impl Render for Icon {
     fn render(&self) -> Markup {
         let paths: &[&str] = match self {
             Self::Back => &["M10 4 6 8l4 4"],
+            Self::Bell => &["M2.5 11.5h11L12 9V6a4 4 0 0 0-8 0v3zM6.5 14h3"],
             Self::Bricks => &["M2 8h12v5.5H2zM8 8v5.5M5 8V2.5h6V8"],
             Self::Certificate => {
                 &["M8 1.5 13.5 3.5V8c0 3-2.5 5.5-5.5 6.5C5 13.5 2.5 11 2.5 8V3.5zM6 8l1.5 1.5 3-3"]

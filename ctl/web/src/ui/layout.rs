@@ -8,7 +8,7 @@ use maud::{DOCTYPE, Markup, html};
 const HTMX_CONFIG: &str = r#"{"history":false,"includeIndicatorCSS":false,"morphIgnore":["data-htmx-powered","open","aria-expanded"]}"#;
 
 const NAVIGATION: &[(&str, &[(Page, Icon)])] = &[
-    ("", &[(Page::Overview, Icon::Grid)]),
+    ("", &[(Page::Overview, Icon::Grid), (Page::Alerts, Icon::Bell)]),
     ("Workloads", &[(Page::Services, Icon::Cube), (Page::Stacks, Icon::Layers), (Page::Jobs, Icon::Clock)]),
     (
         "Traffic",

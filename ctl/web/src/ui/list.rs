@@ -92,8 +92,8 @@ pub fn filter_box(cx: &Context, noun: &str) -> Markup {
     html! {
         div.filter role="search" {
             (Icon::Search)
-            input #filter type="search" value=(cx.params.get("q")) aria-label="Filter" aria-keyshortcuts="/"
-                placeholder={ "Filter " (noun) } autocomplete="off" hx-morph-skip;
+            input #filter type="search" data-parameter="q" value=(cx.params.get("q")) aria-label="Filter"
+                aria-keyshortcuts="/" placeholder={ "Filter " (noun) } autocomplete="off" hx-morph-skip;
             kbd aria-hidden="true" { "/" }
         }
     }

@@ -3,6 +3,7 @@
 pub mod chart;
 pub mod format;
 pub mod icon;
+pub mod incident;
 pub mod layout;
 pub mod list;
 pub mod status;
@@ -11,7 +12,7 @@ use crate::{caller::Caller, page::Page, params::Params, wording::Wording};
 use docker_core::times::rfc3339;
 use icon::Icon;
 use maud::{Markup, Render, html};
-use proto::wire::NodeFailure;
+use proto::wire::{Incident, NodeFailure};
 pub use status::Tone;
 use std::{
     collections::{BTreeMap, HashMap},
@@ -24,6 +25,8 @@ pub struct Context {
     pub params: Params,
     pub caller: Caller,
     pub now_ms: i64,
+    /// The cluster's incidents, on the pages of objects that they can affect.
+    pub incidents: Vec<Incident>,
     pub wording: Arc<dyn Wording>,
 }
 

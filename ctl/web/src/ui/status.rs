@@ -1,12 +1,12 @@
 //! Status badges. Each has a color, an icon and a word.
 
-use super::{format::sentence, icon::Icon};
+use super::{format::sentence, icon::Icon, incident};
 use crate::objects;
 use docker_core::{node::pressure, words};
 use maud::{Markup, html};
 use proto::wire::{
-    Availability, JobStatus, Node, NodeState, RolloutState, Service, SiteCertificate, Task, TaskState,
-    site_certificate::State,
+    Availability, Incident, JobStatus, Node, NodeState, RolloutState, Service, SiteCertificate, Task,
+    TaskState, site_certificate::State,
 };
 
 /// The severity of a status, the worst first.
@@ -55,6 +55,16 @@ impl Health {
     }
 }
 
+/// Returns the state of a service, unless that looks healthy although the service has an incident.
+pub fn checked_service(subject: &Service, incidents: &[Incident]) -> Health {
+    let (state, name) = (service(subject), objects::service_name(subject));
+    match incidents.iter().flat_map(incident::parts).find(|part| incident::is_about_service(part, name)) {
+        Some(part) if state.0 >= Tone::Good => Health(incident::tone(part), "unhealthy"),
+        _ => state,
+    }
+}
+
+/// Returns the state of a service's tasks and rollout.
 pub fn service(service: &Service) -> Health {
     if service.removing {
         return Health(Tone::Busy, "removing");
@@ -147,7 +157,15 @@ pub fn certificate(certificate: &SiteCertificate) -> Health {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures;
     use proto::wire::RolloutStatus;
+
+    #[test]
+    fn running_tasks_do_not_hide_an_incident() {
+        let web = Service { running_tasks: 1, desired_tasks: 1, ..fixtures::service("web") };
+        let word = |kind: &str| checked_service(&web, &[fixtures::incident(kind, "web")]).1;
+        assert_eq!(["service", "node"].map(word), ["unhealthy", "running"]);
+    }
 
     #[test]
     fn a_finished_rollout_does_not_hide_missing_tasks() {

@@ -59,6 +59,7 @@ pub fn list(
         default_policy: backups.default_policy.as_ref().map(|it| (&it.policy).into()),
         target_url: backups.target.as_ref().map(|it| it.url.clone()).unwrap_or_default(),
         is_standby: backups.is_standby,
+        holds_services: backups.holds_services,
         writable_binds,
         cluster_backup_at: backups.cluster_copy.at.map(|at| at.0),
         cluster_backup_error: backups

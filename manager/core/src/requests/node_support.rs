@@ -79,6 +79,9 @@ fn level_13_option(spec: &ServiceSpec) -> Option<&'static str> {
     if kinds.any(|kind| matches!(kind, MountKind::Bind { options, .. } if options.anywhere)) {
         return Some("mount option `bind-anywhere`");
     }
+    if spec.routes.iter().any(|route| route.no_access_log) {
+        return Some("route option `access-log`");
+    }
     container.kernel.is_some().then_some("a domain name or cgroup option")
 }
 

@@ -15,8 +15,8 @@ use crate::{
 use proto::{
     htpasswd,
     model::{
-        EdgeOptions, EdgeRoute, EdgeService, EdgeSite, EdgeSpec, HostPattern, PayloadKind, Route,
-        RouteTarget, Service, ServiceId,
+        EdgeOptions, EdgeRoute, EdgeService, EdgeSite, EdgeSpec, HostPattern, PayloadKind, Route, RouteOwner,
+        RouteTarget, Service, ServiceId, stack::stack_of,
     },
 };
 use std::{collections::BTreeSet, fmt, sync::Arc};
@@ -198,10 +198,18 @@ fn site(state: &State, host: &HostPattern) -> Option<EdgeSite> {
     let of_service = |(service, route): (&Service, &Route)| EdgeRoute {
         route: with_secret_users(state, route),
         target: RouteTarget::Service(service.id),
+        owner: RouteOwner {
+            service: service.spec.name.to_string(),
+            stack: stack_of(&service.spec.labels).unwrap_or_default().to_owned(),
+        },
     };
     let routes: Vec<EdgeRoute> = match state.builtin_sites().find(|(_, site)| site.host == *host) {
         Some((server, site)) => {
-            vec![EdgeRoute { route: builtin_route(site), target: RouteTarget::Builtin(server) }]
+            vec![EdgeRoute {
+                route: builtin_route(site),
+                target: RouteTarget::Builtin(server),
+                owner: RouteOwner::default(),
+            }]
         }
         None => routes_on(state, host).served.into_iter().map(of_service).collect(),
     };

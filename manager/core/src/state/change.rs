@@ -2,6 +2,7 @@
 
 use super::{AuditEvent, ServiceUpdate};
 use crate::{
+    alerts::AlertChange,
     backups::BackupChange,
     certificates::{AcmeAccount, CertificateId, HostCertificate, InternalCa},
     images::CatalogChange,
@@ -401,6 +402,13 @@ pub enum Change {
     },
     /// Changes the records of volume backups, in order. Needs feature level 13.
     ChangeBackups(Vec<BackupChange>),
+    /// Changes alerts, their channels and silences. Needs feature level 13.
+    ChangeAlerts {
+        /// The revision that the changes were decided from. They are stale at any other.
+        revision: u64,
+        /// The changes, in order.
+        changes: Vec<AlertChange>,
+    },
 }
 
 /// A run of a job to begin.

@@ -64,6 +64,8 @@ impl Change {
             Change::ChangeVolumes(_) | Change::ChangeBackups(_) | Change::SetProjectPaths { .. } => {
                 return [None, None];
             }
+            // Access to alerts is by stack: see `alerts::silence`.
+            Change::ChangeAlerts { .. } => return [None, None],
             // Access to the catalog is by repository: see `images::access`.
             Change::Audit(_) | Change::ChangeCatalog { .. } => return [None, None],
         };

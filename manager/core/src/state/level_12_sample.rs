@@ -183,7 +183,7 @@ pub(super) fn assert_present(state: &State) {
 
     let spec = &state.service_named(&NAME.parse().unwrap()).unwrap().spec;
     assert_eq!((&spec.routes, spec.update.canary_weight), (&routes(), Some(5)));
-    assert_eq!(state.route_hosts().count(), 4);
+    assert!(routes().iter().all(|route| state.route_hosts().any(|host| *host == route.host)));
     assert!(state.services().any(|service| service.spec.task.edge));
 
     assert_eq!(state.certificates().count(), records().len());

@@ -13,7 +13,7 @@ use crate::{
 };
 use proto::model::{
     BackupMode, BackupTarget, BindOptions, DesiredState, Id, MountKind, Name, RolloutReason, RolloutState,
-    ServiceSpec, SlotKey, TaskId, TaskReason, TaskState, TaskStatus, stack::StackTtl,
+    Route, ServiceSpec, SlotKey, TaskId, TaskReason, TaskState, TaskStatus, stack::StackTtl,
     standalone::DeviceWeight, user::TokenExpiry,
 };
 
@@ -31,6 +31,8 @@ const TASKS: [(u32, TaskState, TaskReason); 5] = [
 pub(super) fn add(harness: &mut TestHarness) {
     add_container_options(harness);
     add_expiries(harness);
+    crate::alerts::sample::add(harness);
+    harness.edit_cluster(|cluster| cluster.spec.log_retention.max_bytes = 5 << 30);
     let (id, at) = (Id::from_bits(13_000_000), harness.now);
     let spec = |image| {
         service(NAME)
@@ -82,6 +84,7 @@ pub(super) fn add(harness: &mut TestHarness) {
 
 /// Asserts that a state contains the data of [`add`].
 pub(super) fn assert_present(state: &State) {
+    assert_eq!(state.cluster().unwrap().spec.log_retention.max_bytes, 5 << 30);
     let history = state.history(state.stack_named(&"released".parse().unwrap()).unwrap().id).unwrap();
     assert_eq!((history.releases.len(), history.pruned.len()), (4, 1));
     assert_eq!(history.releases[0].origin.commit, "0bc6ee3a");
@@ -143,6 +146,8 @@ fn tuned_spec() -> ServiceSpec {
     let kernel = spec.task.container.kernel.get_or_insert_default();
     kernel.domainname = "example.org".into();
     kernel.cgroup.device_weights.push(DeviceWeight { path: "/dev/sda".into(), weight: 200 });
+    let route = Route::new("tuned.example".parse().unwrap(), 80.try_into().unwrap());
+    spec.routes.push(Route { no_access_log: true, ..route });
     spec
 }
 

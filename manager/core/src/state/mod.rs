@@ -5,6 +5,7 @@
 //! and times were put into the changes by the leader.
 
 mod affinity_index;
+mod alerts;
 mod apply;
 mod audit;
 mod backups;
@@ -62,6 +63,7 @@ pub use spec_diff::changed_fields;
 pub(crate) use task_key::new_task_id;
 
 use crate::{
+    alerts::Alerts,
     backups::VolumeBackups,
     images::Catalog,
     releases::History,
@@ -150,6 +152,7 @@ pub struct State {
     /// The copies of volumes and host paths.
     volumes: Map<(String, NodeId), Arc<VolumeRecord>>,
     backups: Arc<VolumeBackups>,
+    alerts: Arc<Alerts>,
     /// By stack name.
     project_paths: Map<Name, Arc<ProjectPaths>>,
     releases: Map<StackId, Arc<History>>,

@@ -4,6 +4,7 @@ use super::{
     AuditRecord, State, TaskKey, VolumeBinding, VolumeBindingKey, audit::Audit, certificates::Certificates,
 };
 use crate::{
+    alerts::Alerts,
     backups::VolumeBackups,
     certificates::{AcmeAccount, HostCertificate, InternalCa},
     images::Catalog,
@@ -62,6 +63,8 @@ struct Flat<T> {
     releases: Vec<(StackId, Arc<History>)>,
     #[serde(default, skip_serializing_if = "VolumeBackups::is_unused")]
     backups: Arc<VolumeBackups>,
+    #[serde(default, skip_serializing_if = "Alerts::is_unused")]
+    alerts: Arc<Alerts>,
 }
 
 /// A task whose spec is named by its place in [`Flat::specs`].
@@ -163,6 +166,7 @@ impl State {
                 .collect(),
             releases: self.releases.iter().map(|(stack, history)| (*stack, history.clone())).collect(),
             backups: self.backups.clone(),
+            alerts: self.alerts.clone(),
             catalog: self.catalog.clone(),
             certificates: self.certificates().cloned().collect(),
             acme_account: self.acme_account().cloned(),
@@ -214,6 +218,7 @@ impl State {
         state.releases = image.releases.into_iter().collect();
         state.project_paths = image.project_paths.into_iter().collect();
         state.backups = image.backups;
+        state.alerts = image.alerts;
         state.catalog = image.catalog;
         state.certificates = Certificates::of(image.certificates, image.acme_account, image.internal_ca);
         state.touch_all();

@@ -8,7 +8,9 @@ use proto::model::{
     Permission, PlacementRules, PlacementStrategy, Platform, PortProtocol, Preference, Priority, Probe,
     PublishedPort, Rebalance, RegistryLogin, Reservations, RestartHistory, RestartPolicy, RevisionMark, Role,
     Rollout, RolloutConfig, Route, Schedule, Service, ServiceMode, ServiceSpec, Signal, SlotKey, Sysctl,
-    Taint, TaskNetwork, TaskSpec, Timestamp, Ulimit, kernel_options::KernelOptions, log::LogConfig,
+    Taint, TaskNetwork, TaskSpec, Timestamp, Ulimit,
+    kernel_options::KernelOptions,
+    log::{LogConfig, LogRetention},
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -259,6 +261,7 @@ difference! {
             build_constraints: Vec<Constraint>,
             edge: EdgeSpec = "edge settings",
             data_path: DataPathSpec,
+            log_retention: LogRetention,
         }
         parts {}
         rest {}

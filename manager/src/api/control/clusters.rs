@@ -46,6 +46,9 @@ impl ControlService {
             .map_err(|error| Status::failed_precondition(format!("--node-access: {error}")))?;
         check_build_constraints(spec.build_constraints.len(), cluster.feature_level)
             .map_err(|error| Status::failed_precondition(format!("--build-constraint: {error}")))?;
+        spec.log_retention
+            .check_level(cluster.feature_level)
+            .map_err(|error| Status::failed_precondition(format!("--log-retention: {error}")))?;
         settle_roots(&mut spec.external_cas, Some(cluster.signing_root())).map_err(of_problems)?;
         if spec.external_cas != cluster.spec.external_cas {
             signers::check(&cluster, &spec).map_err(of_signers)?;

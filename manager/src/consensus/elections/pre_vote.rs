@@ -205,6 +205,19 @@ impl PreVoter {
         }
     }
 
+    /// Returns the nodes of the other voters that respond now.
+    pub(crate) async fn responding(&self) -> BTreeSet<NodeId> {
+        let mut responses = Vec::new();
+        for (id, member) in self.others() {
+            responses.push(async move {
+                let response = timeout(ANSWER_TIME_MAX, self.ask(id, &member)).await;
+                matches!(response, Ok(PreVoteResponse::Leads | PreVoteResponse::Would(_)))
+                    .then_some(member.node)
+            });
+        }
+        futures::future::join_all(responses).await.into_iter().flatten().collect()
+    }
+
     /// Whether the leader says that this manager is no member any more; `false` also if it says nothing.
     pub async fn is_let_go(&self) -> bool {
         let leader = self.raft.server_metrics().borrow().current_leader;

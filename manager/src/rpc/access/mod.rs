@@ -1,6 +1,7 @@
 //! Access control: one list of rules per gRPC service for who may call which RPC, based on the caller's
 //! identity.
 
+mod alerts;
 mod backup;
 mod builds;
 mod ca;
@@ -13,6 +14,8 @@ mod images;
 mod ingress;
 mod inventory;
 mod lock;
+mod log_search;
+mod monitoring;
 mod people;
 mod raft;
 mod rule;
@@ -38,9 +41,12 @@ const RULES: &[&[Rule]] = &[
     builds::RULES,
     lock::RULES,
     trust::RULES,
+    log_search::RULES,
     ingress::RULES,
     dashboard::RULES,
     inventory::RULES,
+    monitoring::RULES,
+    alerts::RULES,
     volume_backups::RULES,
 ];
 

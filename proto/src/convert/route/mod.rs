@@ -67,6 +67,7 @@ impl From<&Route> for wire::Route {
             rate_limit: route.limits.rate.map_or(0, NonZeroU32::get),
             max_requests: route.limits.max_requests.map_or(0, NonZeroU32::get),
             traefik_router: route.traefik_router.clone().unwrap_or_default(),
+            no_access_log: route.no_access_log,
         }
     }
 }
@@ -124,6 +125,7 @@ fn read(wire: wire::Route, problems: &mut Problems) -> Option<Route> {
             max_requests: NonZeroU32::new(wire.max_requests),
         },
         traefik_router,
+        no_access_log: wire.no_access_log,
     };
     check_combinations(&route, problems);
     Some(route)

@@ -2,11 +2,13 @@
 
 mod address;
 mod given;
+mod retention;
 mod settings;
 mod tag;
 mod target;
 
 pub use address::{HostPort, LogAddress};
+pub use retention::{LogRetention, LogRetentionError};
 pub use settings::{LogSettings, Picked};
 pub use tag::{LogTag, TagField};
 pub use target::{Compression, LogTarget, SyslogFormat, TlsFiles};

@@ -124,7 +124,18 @@ impl<'a> Shop<'a> {
         Ok(self.send(80, "GET", path, "")?.body)
     }
 
+    /// Returns a response of the routes, with any status.
+    pub fn routed_response(&self, path: &str) -> Result<Response> {
+        self.exchange(80, "GET", path, "")
+    }
+
     fn send(&self, port: u16, method: &str, path: &str, body: &str) -> Result<Response> {
+        let response = self.exchange(port, method, path, body)?;
+        ensure!(response.status == 200, "{method} {path}: {response:?}");
+        Ok(response)
+    }
+
+    fn exchange(&self, port: u16, method: &str, path: &str, body: &str) -> Result<Response> {
         let addr = (self.cluster.node("m1").addr(), port).into();
         // Short enough for a wait to retry a request that was routed to a stopped task.
         let timeout = SOON / 3;
@@ -135,9 +146,7 @@ impl<'a> Shop<'a> {
             "{method} {path} HTTP/1.1\r\nHost: {HOST}\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         )?;
-        let response = Response::read(&mut BufReader::new(stream))?;
-        ensure!(response.status == 200, "{method} {path}: {response:?}");
-        Ok(response)
+        Response::read(&mut BufReader::new(stream))
     }
 
     /// Checks that the shop has all earlier products, then uploads another and checks that too.

@@ -28,6 +28,7 @@
 //! | [`gate`], [`inside`] | the rules that go with it on the host and in containers |
 //! | [`hold`] | which connections are held until a task serves, and by what rules |
 //! | [`transport`], [`wireguard`] | the destinations and MTU of VXLAN packets, and the WireGuard device that may carry them |
+//! | [`probes`] | which peers are probed, and when one is unreachable |
 //! | [`names`], [`mac`] | names in the kernel, hardware addresses |
 
 pub mod balance;
@@ -47,6 +48,7 @@ pub mod mesh;
 pub mod names;
 mod parts;
 pub mod plan;
+pub mod probes;
 pub mod proxy_access;
 pub mod rules;
 pub mod sets;

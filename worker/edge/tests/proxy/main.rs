@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "the helpers of tests fail by panicking")]
 
+mod access_log;
 mod balancing;
 mod bounds;
 mod control;

@@ -5,7 +5,7 @@
 //! reads back what the kernel has (`observe`) and starts from there. `perform` carries out one step, `tunnel` makes the
 //! VXLAN device, `transport` moves it into and out of WireGuard, `audit` repairs drift, `mesh` makes what the ingress
 //! network has besides, on the `host_side` too, `proxies` routes edge proxies to tasks, `counting` counts new connections to
-//! services, and `hold` has clients wait that no task serves yet.
+//! services, and `hold` has clients wait that no task serves yet. `probes` tests the data path to other nodes.
 
 mod answers;
 mod applied;
@@ -18,6 +18,7 @@ mod mesh;
 mod observe;
 mod overlays;
 mod perform;
+mod probes;
 mod proxies;
 mod sandbox;
 mod settle;

@@ -6,8 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Names the file with a number.
-pub(super) fn path(folder: &Path, number: u64) -> PathBuf {
+/// Returns the path of a numbered log file.
+pub fn path(folder: &Path, number: u64) -> PathBuf {
     // Padded so that listings are in order.
     folder.join(format!("{number:08}.json"))
 }
@@ -18,8 +18,8 @@ pub fn current_file(container: &ContainerDir) -> PathBuf {
     path(&directory, numbers(&directory).unwrap_or_default().pop().unwrap_or(1))
 }
 
-/// Lists the numbers of the files there are, in order.
-pub(super) fn numbers(folder: &Path) -> io::Result<Vec<u64>> {
+/// Lists the numbers of a directory's log files, in order.
+pub fn numbers(folder: &Path) -> io::Result<Vec<u64>> {
     let mut numbers = Vec::new();
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name();

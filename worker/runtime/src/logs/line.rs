@@ -81,7 +81,7 @@ impl LogEntry {
     }
 
     /// Reads a line of a file; `None` if it is not one, as after a crash or a full disk.
-    pub(crate) fn decode(line: &[u8]) -> Option<Self> {
+    pub fn decode(line: &[u8]) -> Option<Self> {
         let Line { log, stream, time, raw } = serde_json::from_slice(line).ok()?;
         let raw = raw.and_then(|raw| STANDARD.decode(&*raw).ok());
         Some(Self { time, stream, text: log.into_owned(), raw })

@@ -3,6 +3,7 @@
 use super::{
     files,
     line::{LogEntry, Stream},
+    spool::Spool,
 };
 use jiff::Timestamp;
 use proto::model::log::LogConfig;
@@ -34,6 +35,7 @@ pub(crate) struct LogWriter {
     /// Whether the last line may be incomplete, after a write that failed.
     torn: bool,
     failure: Option<io::Error>,
+    spool: Option<Spool>,
 }
 
 impl LogWriter {
@@ -59,7 +61,13 @@ impl LogWriter {
             time,
             torn: last[0] != b'\n',
             failure: None,
+            spool: None,
         })
+    }
+
+    /// Offers rotated files to a spool before it removes them.
+    pub fn with_spool(self, spool: Option<Spool>) -> Self {
+        Self { spool, ..self }
     }
 
     /// Adds an entry, to be written by [`LogWriter::flush`] at the latest.
@@ -115,7 +123,7 @@ impl LogWriter {
         }
     }
 
-    /// Goes on in a new file, and removes those that are too many.
+    /// Starts a new file, and archives or removes those over the limit.
     fn rotate(&mut self) -> io::Result<()> {
         self.file = new_file(&self.folder, self.number + 1)?;
         self.number += 1;
@@ -123,7 +131,10 @@ impl LogWriter {
         self.torn = false;
         let kept = u64::from(self.limits.max_files.max(1));
         for old in files::numbers(&self.folder)?.into_iter().filter(|old| old + kept <= self.number) {
-            fs::remove_file(files::path(&self.folder, old))?;
+            let path = files::path(&self.folder, old);
+            if !self.spool.as_ref().is_some_and(|it| it.accept(&path, old, self.limits.max_size_bytes)) {
+                fs::remove_file(path)?;
+            }
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     attach::Stdin,
     exit_record::Outcome,
-    logs::writer::LogWriter,
+    logs::{spool::Spool, writer::LogWriter},
     protocol::{Command, Event},
 };
 use nix::{
@@ -102,6 +102,7 @@ impl Watch {
             LogDriver::None => None,
             _ => Some(LogWriter::create(assignment.container.logs(), log, attributes)?),
         };
+        let writer = writer.map(|writer| writer.with_spool(Spool::open(&assignment.container)));
         let outputs = Outputs::new(created.outputs, writer, created.audience)?;
         Ok(Self {
             init: created.pid,

@@ -6,10 +6,12 @@ use proto::{
     wire::{DataContents, VolumeReport},
 };
 use std::{
+    collections::BTreeMap,
     fs,
     io::{self, ErrorKind},
     path::Path,
 };
+use worker_files::disk_usage;
 
 impl Volumes {
     /// Reports the volumes in the data directory, except anonymous ones. An unreadable volume counts as data. Blocking.
@@ -19,6 +21,14 @@ impl Volumes {
         }
         let entries = fs::read_dir(&self.named)?;
         entries.filter_map(|entry| entry.map(|entry| report(&entry.path())).transpose()).collect()
+    }
+
+    /// Measures the reported volumes that keep their data here. Blocking, and slow.
+    pub(crate) fn sizes(&self) -> BTreeMap<String, u64> {
+        let local = self.report().into_iter().flatten().filter(|it| it.contents() != DataContents::External);
+        let measure =
+            |name: String| disk_usage(&self.named.join(&name).join(DATA)).ok().map(|size| (name, size));
+        local.filter_map(|volume| measure(volume.name)).collect()
     }
 }
 

@@ -7,9 +7,10 @@ mod placement;
 use crate::{
     actions::{Action, Kind},
     api::Api,
+    load::Load,
     objects::{is_edge, is_job, service_name, service_stack},
     page::{Page, ServiceTab},
-    ui::{self, Context, chart::History, format::shell_word, status},
+    ui::{self, Context, format::shell_word, status},
 };
 use maud::{Markup, html};
 use proto::wire::{GetServiceRequest, RolloutState, Service, service_spec::Mode};
@@ -20,19 +21,20 @@ pub async fn load(
     cx: &Context,
     name: &str,
     tab: ServiceTab,
-    load: &History,
+    load: &Load,
 ) -> Result<Markup, Status> {
     let service = api.get_service(GetServiceRequest { service: name.to_owned() }).await?;
     let body = match tab {
         ServiceTab::Overview => overview::load(api, cx, &service, load).await?,
-        ServiceTab::Logs => super::logs::view(cx, name),
+        ServiceTab::Logs => super::logs::view(cx),
         ServiceTab::Placement => placement::load(api, cx, &service).await?,
         ServiceTab::History => history::load(api, cx, &service).await?,
         ServiceTab::Spec => spec(&service),
     };
+    let badge = status::checked_service(&service, &cx.incidents).badge();
     let parent = if is_job(&service) { Page::Jobs } else { Page::Services };
     Ok(html! {
-        (ui::object_heading(&parent, service_name(&service), status::service(&service).badge(), buttons(cx, &service)))
+        (ui::object_heading(&parent, service_name(&service), badge, buttons(cx, &service)))
         (cx.tabs(&ServiceTab::ALL.map(|(tab, _, title)| (Page::Service(name.to_owned(), tab), title))))
         (body)
     })

@@ -1,17 +1,20 @@
-//! A service's rollout, load, tasks and routes.
+//! A service's incidents, rollout, load, tasks and routes.
 
 use crate::{
     api::Api,
+    load::Load,
     objects::{image, service_name, service_stack},
-    pages::{jobs, routes, services, tasks},
-    ui::{self, Context, Tone, chart::History, format::sentence, status},
+    pages::{charts, jobs, routes, services, tasks},
+    ui::{self, Context, Tone, format::sentence, incident, status},
 };
 use docker_core::words;
 use maud::{Markup, html};
-use proto::wire::{ListNodesRequest, ListRoutesRequest, ListTasksRequest, RolloutStatus, Service};
+use proto::wire::{
+    ListNodesRequest, ListRoutesRequest, ListTasksRequest, RolloutStatus, Service, load_series::Kind,
+};
 use tonic::Status;
 
-pub async fn load(api: &Api, cx: &Context, service: &Service, load: &History) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, service: &Service, load: &Load) -> Result<Markup, Status> {
     let (tasks, nodes, mut listed) = tokio::try_join!(
         api.list_tasks(ListTasksRequest {
             services: vec![service.id.clone()],
@@ -24,12 +27,13 @@ pub async fn load(api: &Api, cx: &Context, service: &Service, load: &History) ->
     listed.routes.retain(|route| route.service_id == service.id);
     let explain = format!("shoal service explain {}", ui::format::shell_word(service_name(service)));
     Ok(html! {
+        (incident::list(&cx.incidents, &|part| incident::is_about_service(part, service_name(service))))
         @if let Some(status) = &service.rollout { (rollout(cx, status)) }
         @if let Some(job) = service.job.as_ref().filter(|job| !job.failure.is_empty()) {
             (ui::notice(Tone::Bad, sentence(&job.failure)))
         }
         (facts(cx, service))
-        @if service.running_tasks > 0 || !listed.routes.is_empty() { (load.view(!listed.routes.is_empty())) }
+        (charts::section(cx, load, Kind::Service, !listed.routes.is_empty()))
         (tasks::section(cx, &tasks.tasks, &nodes.nodes, &explain))
         (jobs::runs(cx, service))
         (routes::section(&listed.routes))

@@ -244,6 +244,10 @@ impl State {
                 changes.iter().for_each(|change| self.change_volume(change));
                 Ok(None)
             }
+            Change::ChangeAlerts { revision, changes } => {
+                self.change_alerts(*revision, changes)?;
+                Ok(None)
+            }
             Change::ChangeBackups(changes) => {
                 changes.iter().try_for_each(|change| self.change_backups(change))?;
                 Ok(None)

@@ -10,10 +10,11 @@ pub use task::{Task, tasks};
 
 use edge::{Config, Limits, Listeners};
 use proto::{
-    model::{EdgeRoute, EdgeSite, KeyedChain, Route, RouteTarget, RouteTls, ServiceId, TaskId},
+    model::{EdgeRoute, EdgeSite, KeyedChain, Route, RouteOwner, RouteTarget, RouteTls, ServiceId, TaskId},
     wire,
 };
 use std::{
+    fs::File,
     net::{SocketAddr, TcpListener},
     time::Duration,
 };
@@ -25,6 +26,8 @@ use tokio_util::sync::CancellationToken;
 pub const HOST: &str = "shop.test";
 /// The service of all routes.
 pub const SERVICE: ServiceId = ServiceId::from_bits(1);
+/// The access log's file in the proxy's directory.
+pub const ACCESS_LOG: &str = "access.log";
 /// A timeout that a test waits for.
 pub const SHORT: Duration = Duration::from_millis(150);
 /// A timeout that must not pass.
@@ -54,7 +57,11 @@ pub fn site(routes: Vec<Route>) -> EdgeSite {
         let generated = rcgen::generate_simple_self_signed(vec![host.to_string()]).unwrap();
         KeyedChain { chain_pem: generated.cert.pem(), key_pem: generated.signing_key.serialize_pem() }
     });
-    let routes = routes.into_iter().map(|route| EdgeRoute { route, target: RouteTarget::Service(SERVICE) });
+    let routes = routes.into_iter().map(|route| EdgeRoute {
+        route,
+        target: RouteTarget::Service(SERVICE),
+        owner: RouteOwner { service: "web".into(), stack: "shop".into() },
+    });
     EdgeSite { host, routes: routes.collect(), certificate, challenge: None }
 }
 
@@ -94,6 +101,7 @@ impl Proxy {
             socket_directory: directory.path().to_owned(),
             listeners: Listeners::Bound { http: plain, https: secure },
             limits,
+            access_log: File::create(directory.path().join(ACCESS_LOG)).unwrap(),
         };
         let stop = CancellationToken::new();
         let running = tokio::spawn(edge::run(config, stop.clone().cancelled_owned()));

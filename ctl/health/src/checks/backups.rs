@@ -1,0 +1,184 @@
+//! The rules for the `Backups` check, which the volume lists share.
+
+use crate::{
+    causes::LostNodes,
+    problem::{Check, Harm, Object},
+    wording::counted,
+};
+use docker_core::times::{self, rfc3339};
+use proto::{
+    byte_size::docker_decimal,
+    shell::quote_if_needed,
+    wire::{BackupMode, ListVolumeBackupsResponse, Node, VolumeBackupStatus},
+};
+use serde::Serialize;
+use std::fmt;
+
+/// A problem with a volume's backups, or one that they can solve.
+#[derive(Debug, Clone)]
+pub struct BackupProblem {
+    /// The cause, with the age of the last good snapshot.
+    pub reason: String,
+    /// The command that solves it.
+    pub command: Option<String>,
+}
+
+impl fmt::Display for BackupProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.reason)?;
+        self.command.iter().try_for_each(|command| write!(f, "; run '{command}'"))
+    }
+}
+
+/// The size and the last good snapshot of a volume.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Volume {
+    name: String,
+    node: String,
+    size: Option<u64>,
+    last_backup: Option<String>,
+    unprotected: bool,
+    /// The same as text.
+    #[serde(skip)]
+    pub line: String,
+}
+
+/// Returns the volumes that have or need backups.
+fn relevant(listed: &ListVolumeBackupsResponse) -> impl Iterator<Item = &VolumeBackupStatus> {
+    let existing = listed.volumes.iter().filter(|volume| !volume.is_removed);
+    existing.filter(|volume| {
+        let is_scheduled = volume.policy.as_ref().is_some_and(|policy| policy.cron != "off");
+        is_scheduled || volume.is_unprotected || !volume.snapshots.is_empty()
+    })
+}
+
+/// Describes the volumes that have or need backups, starting with the least recently backed up.
+pub(crate) fn volumes(listed: &ListVolumeBackupsResponse) -> Vec<Volume> {
+    let taken_at = |volume: &VolumeBackupStatus| volume.snapshots.first().map(|it| it.created_at);
+    let mut volumes: Vec<_> = relevant(listed).collect();
+    volumes.sort_by_key(|&volume| taken_at(volume));
+    let describe = |volume: &VolumeBackupStatus| {
+        let size = volume.size_bytes.map(|bytes| docker_decimal(bytes) + ", ").unwrap_or_default();
+        Volume {
+            name: volume.name.clone(),
+            node: volume.hostname.clone(),
+            size: volume.size_bytes,
+            last_backup: taken_at(volume).map(rfc3339),
+            unprotected: volume.is_unprotected,
+            line: format!(
+                "{} on {}: {size}{}",
+                volume.name,
+                volume.hostname,
+                last_snapshot(volume, listed.now)
+            ),
+        }
+    };
+    volumes.into_iter().map(describe).collect()
+}
+
+/// Checks the backups. Returns `None` if the cluster has neither data nor a bucket.
+pub(crate) fn check(
+    listed: &ListVolumeBackupsResponse,
+    nodes: &[Node],
+    lost: &LostNodes<'_>,
+) -> Option<Check> {
+    let mut problems = Vec::new();
+    for volume in &listed.volumes {
+        let is_lost = nodes.iter().all(|node| node.id != volume.node_id);
+        let Some(BackupProblem { reason, command }) = backup_problem(listed, volume, is_lost) else {
+            continue;
+        };
+        let object = Object::new("volume", &volume.name, &volume.stack, "volumes");
+        let harm = if volume.is_unreachable && !volume.services.is_empty() { Harm::Data } else { Harm::Risk };
+        let problem = match command {
+            Some(command) => object.problem(harm, reason, &command).advise_command(),
+            None => object.problem(
+                harm,
+                reason,
+                &format!("shoal volume snapshot ls {}", quote_if_needed(&volume.name)),
+            ),
+        };
+        problems.push(problem.caused_by(lost.of_backup(volume)));
+    }
+    let cluster = Object::new("backup", "cluster", "", "volumes");
+    if listed.is_standby {
+        let (reason, command) =
+            ("in standby after a restore, so no backups are scheduled", "shoal swarm backup resume");
+        let problem =
+            cluster.problem(Harm::Risk, format!("{reason}; unless this is a drill, run '{command}'"), "");
+        problems.push(problem.alerts_if(false));
+    } else if !listed.cluster_backup_error.is_empty() {
+        let reason = format!("cannot copy its state to the bucket: {}", listed.cluster_backup_error);
+        problems.push(cluster.problem(Harm::Risk, reason, "shoal swarm backup target show"));
+    }
+    let has_data = relevant(listed).next().is_some() || listed.writable_binds > 0;
+    (has_data || !listed.target_url.is_empty() || !problems.is_empty())
+        .then(|| Check::new(summary(listed), problems))
+}
+
+fn summary(listed: &ListVolumeBackupsResponse) -> String {
+    let backed_up = relevant(listed).filter(|volume| !volume.snapshots.is_empty()).count();
+    let mut summary = format!("{backed_up} of {} volumes backed up", relevant(listed).count());
+    let volumes = relevant(listed).filter(|volume| volume.is_unprotected).count();
+    let unprotected: Vec<String> = [(volumes, "volume"), (listed.writable_binds as usize, "host path")]
+        .into_iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, noun)| counted(count, noun))
+        .collect();
+    if !unprotected.is_empty() {
+        summary += &format!("; {} unprotected", unprotected.join(" and "));
+    }
+    match listed.cluster_backup_at {
+        _ if listed.target_url.is_empty() => format!("{summary}; no bucket"),
+        Some(at) => format!("{summary}; cluster state copied {}", times::ago(at, listed.now).to_lowercase()),
+        None => format!("{summary}; cluster state not copied yet"),
+    }
+}
+
+/// Returns the most urgent problem of a volume. `is_lost` is whether its node was removed.
+pub fn backup_problem(
+    listed: &ListVolumeBackupsResponse,
+    volume: &VolumeBackupStatus,
+    is_lost: bool,
+) -> Option<BackupProblem> {
+    let (node, last) = (&volume.hostname, last_snapshot(volume, listed.now));
+    let is_ambiguous = listed.volumes.iter().filter(|other| other.name == volume.name).count() > 1;
+    let select = |flag: &str| {
+        let node = if is_ambiguous { format!("{flag} {} ", quote_if_needed(node)) } else { String::new() };
+        format!("{node}{}", quote_if_needed(&volume.name))
+    };
+    let (reason, command) = match volume.snapshots.first() {
+        Some(_) if volume.is_unreachable && !volume.services.is_empty() && listed.holds_services => {
+            let command = "shoal swarm backup resume --services".to_owned();
+            (format!("its restore is on hold; {last}"), Some(command))
+        }
+        Some(snapshot) if volume.is_unreachable && !volume.services.is_empty() => {
+            let options = match snapshot.mode() {
+                BackupMode::Dump => "-o FILE ",
+                _ if is_lost => "",
+                _ => "--node NODE ",
+            };
+            let state = if is_lost { "was removed" } else { "is down" };
+            let command = format!("shoal volume restore {options}{}", select("--from"));
+            (format!("its node {node} {state}; {last}"), Some(command))
+        }
+        _ if !volume.error.is_empty() => (format!("backup failed ({last}): {}", volume.error), None),
+        _ if volume.is_late => {
+            let command = format!("shoal volume snapshot create {}", select("--node"));
+            (
+                format!("backup is late on a node or in the bucket; {last}"),
+                (!volume.is_unreachable).then_some(command),
+            )
+        }
+        _ => return None,
+    };
+    Some(BackupProblem { reason, command })
+}
+
+fn last_snapshot(volume: &VolumeBackupStatus, now_ms: i64) -> String {
+    match volume.snapshots.first() {
+        Some(snapshot) => format!("last snapshot {}", times::ago(snapshot.created_at, now_ms).to_lowercase()),
+        None => "no snapshot".to_owned(),
+    }
+}

@@ -1,0 +1,146 @@
+//! The `Quorum` and `Nodes` checks.
+
+use crate::{
+    Observed,
+    observed::is_ready,
+    problem::{Check, Harm, Object, Problem},
+    wording::{some_of, with_cause},
+};
+use docker_core::{
+    node::{hostname, pressure},
+    times,
+};
+use proto::{
+    byte_size::docker_decimal,
+    shell::quote_if_needed,
+    wire::{Availability, EncryptionStage, Node, NodeState},
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) fn quorum(nodes: &[Node]) -> Check {
+    let managers: Vec<_> = nodes.iter().filter_map(|node| Some((node, node.manager.as_ref()?))).collect();
+    let unreachable = managers.iter().filter(|(_, manager)| !manager.reachable && !manager.leader);
+    let problems: Vec<_> = unreachable
+        .map(|(node, manager)| {
+            Object::node(node).problem(
+                Harm::Degraded,
+                format!("unreachable at {}", manager.addr),
+                "shoal node ls",
+            )
+        })
+        .collect();
+    let reachable = managers.len() - problems.len();
+    let leader =
+        managers.iter().find(|(_, manager)| manager.leader).map_or("unknown", |(node, _)| hostname(node));
+    let tolerated = match reachable.saturating_sub(managers.len() / 2 + 1) {
+        0 => "no manager failure".to_owned(),
+        1 => "1 manager failure".to_owned(),
+        more => format!("{more} manager failures"),
+    };
+    let total = managers.len();
+    Check::new(
+        format!("{reachable} of {total} managers reachable, leader {leader}; tolerates {tolerated}"),
+        problems,
+    )
+}
+
+pub(crate) fn check(observed: &Observed, now_ms: i64) -> Check {
+    let nodes = &observed.nodes;
+    let mut problems = partitions(observed);
+    for node in nodes {
+        problems.extend(if is_ready(node) { resources(observed, node) } else { vec![lost(node, now_ms)] });
+    }
+    let ready = nodes.iter().filter(|node| is_ready(node));
+    let mut summary = format!("{} of {} ready", ready.count(), nodes.len());
+    // An operator chose these, so they are no problem.
+    for (availability, word) in [(Availability::Pause, "paused"), (Availability::Drain, "drained")] {
+        let matches =
+            |node: &&Node| node.spec.as_ref().is_some_and(|spec| spec.availability() == availability);
+        match nodes.iter().filter(matches).count() {
+            0 => {}
+            count => summary += &format!(", {count} {word}"),
+        }
+    }
+    // One slow response is no problem. A node that stays silent goes down.
+    if !observed.signals.silent_node_ids.is_empty() {
+        summary += &format!("; no measurements from {}", observed.signals.silent_node_ids.len());
+    }
+    Check::new(summary, problems)
+}
+
+fn lost(node: &Node, now_ms: i64) -> Problem {
+    let status = node.status.clone().unwrap_or_default();
+    let state = match status.state() {
+        NodeState::Down => format!("went down {}", times::ago(status.since, now_ms).to_lowercase()),
+        _ => "has not connected yet".to_owned(),
+    };
+    let command = format!("shoal node ps {}", quote_if_needed(hostname(node)));
+    Object::node(node).problem(Harm::NodeLoss, with_cause(state, &status.message), &command)
+}
+
+fn resources(observed: &Observed, node: &Node) -> Vec<Problem> {
+    let mut found = Vec::from_iter(
+        pressure(node).map(|cause| (Harm::Degraded, format!("accepts no new tasks: {cause}"))),
+    );
+    if let Some(signals) = observed.signals.nodes.get(&node.id) {
+        let (limits, used, total) =
+            (observed.thresholds(), signals.disk_used_bytes, signals.disk_total_bytes);
+        // Rounded up, as in `df`.
+        let percent = used.min(total).saturating_mul(100).div_ceil(total.max(1));
+        if percent > u64::from(limits.disk) {
+            let left = docker_decimal(total.saturating_sub(used));
+            found.push((Harm::Risk, format!("disk is {percent}% full, {left} left")));
+        }
+        if signals.inodes_percent.min(100) > limits.disk {
+            found.push((Harm::Risk, format!("{}% of the disk's inodes are in use", signals.inodes_percent)));
+        }
+        for (resource, lowest, limit) in
+            [("memory", signals.memory_percent, limits.memory), ("CPU", signals.cpu_percent, limits.cpu)]
+        {
+            if let Some(percent) = lowest.map(|it| it.min(100)).filter(|it| *it > limit) {
+                found.push((
+                    Harm::Risk,
+                    format!("{resource} usage has been at least {percent}% for 15 minutes"),
+                ));
+            }
+        }
+    }
+    // With the node's subject, an alert about its disk would hide that it goes down.
+    let object = Object { kind: "resources", ..Object::node(node) };
+    let command = format!("shoal stats --since 24h --node {}", quote_if_needed(hostname(node)));
+    found.into_iter().map(|(harm, reason)| object.problem(harm, reason, &command)).collect()
+}
+
+/// Reports each broken link between ready nodes once, at the end that has more of them.
+fn partitions(observed: &Observed) -> Vec<Problem> {
+    let ready: BTreeMap<&str, &Node> =
+        observed.nodes.iter().filter(|node| is_ready(node)).map(|node| (node.id.as_str(), node)).collect();
+    let mut links = Vec::new();
+    for (from, signals) in &observed.signals.nodes {
+        links.extend(signals.unreachable_node_ids.iter().map(|to| (from.as_str(), to.as_str())));
+    }
+    links.retain(|(from, to)| ready.contains_key(from) && ready.contains_key(to));
+    // The failed probes from and to each node, and those to it alone, which break a tie.
+    let mut failures = BTreeMap::<&str, (usize, usize)>::new();
+    for &(from, to) in &links {
+        failures.entry(from).or_default().0 += 1;
+        let (all, inbound) = failures.entry(to).or_default();
+        *all += 1;
+        *inbound += 1;
+    }
+    let mut peers = BTreeMap::<&str, BTreeSet<&str>>::new();
+    for (from, to) in links {
+        let (suspect, peer) =
+            if (failures[from], from) > (failures[to], to) { (from, to) } else { (to, from) };
+        peers.entry(suspect).or_default().insert(hostname(ready[peer]));
+    }
+    let tunnel = observed.encryption.as_ref().filter(|it| it.stage() == EncryptionStage::On);
+    let port = tunnel.map_or(observed.data_path_port, |it| it.port);
+    let problems = peers.into_iter().map(|(id, peers)| {
+        let peers = some_of(&Vec::from_iter(peers));
+        let reason =
+            format!("has no data path to {peers}; check that firewalls allow UDP port {port} between them");
+        Object::node(ready[id]).problem(Harm::Degraded, reason, "")
+    });
+    problems.collect()
+}

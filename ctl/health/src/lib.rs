@@ -1,0 +1,25 @@
+//! The health rules of `shoal status`, the dashboard, metrics and alerts.
+//!
+//! [`observe()`] fetches an [`Observed`], and is the only I/O. [`Status::of`] runs the `checks` on it. Each problem belongs
+//! to an object, and `causes` may attribute it to a lost node; `incidents` groups the problems by both. `notices` are
+//! single events, which do not affect health.
+
+mod causes;
+mod checks;
+pub mod encryption;
+mod incidents;
+mod notices;
+mod observe;
+mod observed;
+mod problem;
+mod status;
+#[cfg(test)]
+mod tests;
+mod text;
+pub mod wording;
+
+pub use checks::backups::{BackupProblem, backup_problem};
+pub use observe::observe;
+pub use observed::{Observed, service_name, stack_of};
+pub use status::{HealthCheck, Status};
+pub use wording::task_reason;

@@ -1,0 +1,76 @@
+//! The text output of `shoal status`: a row for each check, then the incidents and notices.
+
+use crate::{
+    problem::{Harm, Problem},
+    status::{BACKUPS, Status},
+    wording::one_line,
+};
+use std::fmt;
+
+/// Limits that keep the output short. JSON has everything.
+const INCIDENTS_SHOWN: usize = 10;
+const DETAILS_SHOWN: usize = 5;
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (title, check) in self.titled() {
+            let Some(check) = check else {
+                writeln!(f, "{title:<14}unknown")?;
+                continue;
+            };
+            let verdict = if check.healthy { "ok" } else { "PROBLEM" };
+            writeln!(f, "{title:<14}{verdict:<9}{}", one_line(&check.summary))?;
+            if title == BACKUPS {
+                for volume in self.volumes.iter().take(DETAILS_SHOWN) {
+                    writeln!(f, "{:23}{}", "", one_line(&volume.line))?;
+                }
+                if self.volumes.len() > DETAILS_SHOWN {
+                    let more = self.volumes.len() - DETAILS_SHOWN;
+                    writeln!(f, "{:23}and {more} more; 'shoal volume ls --cluster' lists all", "")?;
+                }
+            }
+        }
+        write_incidents(f, self)
+    }
+}
+
+fn write_incidents(f: &mut fmt::Formatter<'_>, status: &Status) -> fmt::Result {
+    let Status { incidents, notices, .. } = status;
+    if !incidents.is_empty() || !notices.is_empty() {
+        writeln!(f)?;
+    }
+    for group in incidents.iter().take(INCIDENTS_SHOWN) {
+        let severity = match group.harm() {
+            harm if harm.is_critical() => "CRITICAL",
+            Harm::Progress => "PENDING",
+            _ => "WARNING",
+        };
+        writeln!(f, "{severity:<10}{}", line(&group.cause))?;
+        for effect in group.effects.iter().take(DETAILS_SHOWN) {
+            writeln!(f, "{:12}{}", "", line(effect))?;
+        }
+        write_rest(f, 12, group.effects.len().saturating_sub(DETAILS_SHOWN))?;
+    }
+    write_rest(f, 10, incidents.len().saturating_sub(INCIDENTS_SHOWN))?;
+    // A failed job is also an incident until its next run.
+    let mut notices = Vec::from_iter(notices);
+    notices.retain(|it| {
+        !incidents.iter().any(|group| group.cause.name == it.name && group.cause.reason == it.reason)
+    });
+    for it in notices.iter().take(DETAILS_SHOWN) {
+        writeln!(f, "NOTICE    {}", one_line(&format!("{}: {}; see '{}'", it.name, it.reason, it.command)))?;
+    }
+    write_rest(f, 10, notices.len().saturating_sub(DETAILS_SHOWN))
+}
+
+fn line(problem: &Problem) -> String {
+    let mut line = format!("{}: {}", problem.name, problem.description());
+    if problem.advice.is_none() && !problem.command.is_empty() {
+        line += &format!("; see '{}'", problem.command);
+    }
+    one_line(&line)
+}
+
+fn write_rest(f: &mut fmt::Formatter<'_>, indent: usize, count: usize) -> fmt::Result {
+    if count == 0 { Ok(()) } else { writeln!(f, "{:indent$}and {count} more; --format json lists all", "") }
+}

@@ -1,0 +1,114 @@
+//! Incidents, each with its cause, its effects and the next command.
+
+use super::{Tone, command, format::sentence};
+use crate::page::Page;
+use maud::{Markup, html};
+use proto::wire::Incident;
+
+/// The number of incidents, and of each one's effects, that are not collapsed.
+const SHOWN: usize = 6;
+
+pub fn tone(incident: &Incident) -> Tone {
+    if incident.is_critical { Tone::Bad } else { Tone::Warning }
+}
+
+/// Iterates over an incident's cause and its effects.
+pub fn parts(incident: &Incident) -> impl Iterator<Item = &Incident> {
+    std::iter::once(incident).chain(&incident.effects)
+}
+
+pub fn is_about_service(part: &Incident, name: &str) -> bool {
+    part.subject.strip_prefix("service/") == Some(name)
+}
+
+pub fn is_about_node(part: &Incident, name: &str) -> bool {
+    ["node/", "resources/"].into_iter().any(|kind| part.subject.strip_prefix(kind) == Some(name))
+}
+
+/// Renders the incidents with a relevant cause or effect, if there are any.
+pub fn list(all: &[Incident], is_relevant: &dyn Fn(&Incident) -> bool) -> Markup {
+    let incidents: Vec<&Incident> = all.iter().filter(|incident| parts(incident).any(is_relevant)).collect();
+    let Some(worst) = incidents.iter().copied().map(tone).min() else { return super::nothing() };
+    let items = incidents.iter().map(|incident| {
+        html! {
+            li.incident {
+                div { (name(incident)) (tone(incident).badge(if incident.is_critical { "critical" } else { "warning" })) }
+                (explanation(incident, true))
+            }
+        }
+    });
+    html! {
+        section #problems .card.problems {
+            h2 class=(worst.class()) {
+                (worst.icon()) (incidents.len()) @if incidents.len() == 1 { " problem" } @else { " problems" }
+            }
+            (collapsed(items.collect()))
+        }
+    }
+}
+
+/// Renders the object's name. It links only to a page that this version has.
+pub fn name(incident: &Incident) -> Markup {
+    match Page::parse(&incident.page).filter(|page| *page != Page::Overview) {
+        Some(page) => super::link(&page, &incident.name),
+        None => html! { strong { (incident.name) } },
+    }
+}
+
+/// Renders the cause and the effects. Only a current incident has next steps.
+pub fn explanation(incident: &Incident, is_current: bool) -> Markup {
+    let next_step = |line: &str| html! { @if is_current && !line.is_empty() { (command(line)) } };
+    let effects = incident.effects.iter().map(|effect| {
+        html! {
+            li {
+                p { (name(effect)) ": " (effect.reason) }
+                @if effect.command != incident.command { (next_step(&effect.command)) }
+            }
+        }
+    });
+    html! {
+        div.explanation {
+            p { (sentence(&incident.reason)) }
+            (next_step(&incident.command))
+            @if !incident.effects.is_empty() { div.effects { p.detail { "Effects" } (collapsed(effects.collect())) } }
+        }
+    }
+}
+
+fn collapsed(items: Vec<Markup>) -> Markup {
+    let (first, rest) = items.split_at(items.len().min(SHOWN));
+    html! {
+        ul { @for item in first { (item) } }
+        @if !rest.is_empty() { details { summary { (rest.len()) " more" } ul { @for item in rest { (item) } } } }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{SCRIPT, incident, text};
+
+    #[test]
+    fn a_service_shows_the_cause_of_its_problem() {
+        let node = Incident { effects: vec![incident("service", "db")], ..incident("node", "w1") };
+        let view = list(&[node, incident("service", "web")], &|part| is_about_service(part, "db"));
+        assert!(view.0.contains("href=\"services/db\""));
+        assert_eq!(
+            text(view),
+            "1 problem w1 Critical Down shoal node ps w1 Effects db : down shoal service ps db"
+        );
+    }
+
+    #[test]
+    fn a_node_shows_the_problems_of_its_resources() {
+        let is_shown = |kind: &str| is_about_node(&incident(kind, "w1"), "w1");
+        assert_eq!(["node", "resources", "service"].map(is_shown), [true, true, false]);
+    }
+
+    #[test]
+    fn reasons_stay_text_and_links_stay_in_the_dashboard() {
+        let odd = Incident { reason: SCRIPT.into(), page: "//example.com".into(), ..incident("node", "w1") };
+        let view = list(&[odd], &|_| true).0;
+        assert!(!view.contains("<script") && !view.contains("href"), "{view}");
+    }
+}

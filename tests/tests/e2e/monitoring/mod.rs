@@ -1,0 +1,32 @@
+//! Alerts, past logs, the access log and load history.
+
+mod history;
+mod incidents;
+mod logs;
+mod receivers;
+
+use anyhow::{Context, Result};
+use std::process::Child;
+use tests::cluster::{SOON, TestCluster};
+
+/// A process that is killed when this is dropped.
+struct Background(Child);
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        if let Err(error) = self.0.kill().and_then(|()| self.0.wait()) {
+            eprintln!("cannot stop process {}: {error}", self.0.id());
+        }
+    }
+}
+
+fn leader_via(cluster: &TestCluster, manager: &str) -> Result<String> {
+    let nodes = cluster.shoal_on(manager, &["node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"])?;
+    Ok(nodes.lines().find_map(|line| line.strip_suffix(" Leader")).context("no leader")?.to_owned())
+}
+
+/// Kills the leader's daemon, and waits until `survivor` reports another leader.
+fn kill_leader(cluster: &TestCluster, leader: &str, survivor: &str) -> Result<()> {
+    cluster.on(cluster.node(leader).kill())?;
+    cluster.wait_until("another manager leads", SOON, || Ok(leader_via(cluster, survivor)? != leader))
+}
