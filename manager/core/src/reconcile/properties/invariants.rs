@@ -11,8 +11,8 @@ use crate::{
 };
 use proptest::{prelude::*, test_runner::TestCaseError};
 use proto::model::{
-    DesiredState, NodeId, PortMode, RolloutOrder, Service, ServiceId, ServiceMode, SlotKey, Task, TaskId,
-    TaskState,
+    DesiredState, NodeId, PortMode, RolloutOrder, RolloutState, Service, ServiceId, ServiceMode, SlotKey,
+    Task, TaskId, TaskState,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -95,12 +95,15 @@ fn check_leases(state: &State, node: NodeId) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// Whether something that a service of a stack depends on does not run.
+/// Whether a dependency of a stack's service does not run, or a paused update keeps it from running its current spec.
 fn waits_for_others(state: &State, service: &Service) -> bool {
     let asked = state.stacks().flat_map(|stack| &stack.spec.services);
     let dependencies = asked.filter(|one| one.spec.name == service.spec.name).flat_map(|one| &one.depends_on);
-    let runs = |task: &Arc<Task>| task.status.state == TaskState::Running;
     dependencies.filter_map(|one| state.service_named(&one.service)).any(|other| {
+        let is_paused = other.rollout.as_ref().is_some_and(|it| it.state == RolloutState::Paused);
+        let runs = |task: &Arc<Task>| {
+            task.status.state == TaskState::Running && (!is_paused || task.task_version == other.task_version)
+        };
         let mut live = state.tasks_of(other.id).filter(|task| task.is_runnable()).peekable();
         live.peek().is_none() || !live.all(runs)
     })
