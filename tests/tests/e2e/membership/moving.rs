@@ -87,6 +87,9 @@ fn a_manager_that_moves_keeps_its_place_and_everybody_learns_where_it_is() -> Re
     cluster.wait_until("m1 reaches it again", SOON, || {
         Ok(place(&cluster, "m1", "m3")? == format!("{last}:2377 reachable"))
     })?;
+    // The worker's session may use the vanished address, which it notices only after three of the long heartbeat periods.
+    cluster.on(cluster.node("w1").kill())?;
+    cluster.on(cluster.node("w1").start())?;
     cluster.on(cluster.node("m2").start())?;
     become_so(
         &cluster,
