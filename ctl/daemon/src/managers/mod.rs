@@ -8,7 +8,7 @@ use crate::{
     identity::{IdentityStore, Membership},
 };
 use contact_failures::ContactFailures;
-use dial_order::DialOrder;
+use dial_order::{DialOrders, Purpose};
 use futures::{FutureExt, future::BoxFuture};
 use pki::{Credentials, Peer};
 use proto::{model::Role, wire::CertificateValidity};
@@ -60,7 +60,7 @@ struct Inner {
     told: watch::Sender<Option<DesiredNodeState>>,
     /// The root certificates to trust (PEM), as the managers last told; `None` before that.
     roots: watch::Sender<Option<String>>,
-    turns: Mutex<DialOrder>,
+    turns: Mutex<DialOrders>,
     /// How often managers want to hear this node, as they last told.
     heartbeat_period: Mutex<Duration>,
     /// The agent's calls since it last had a session.
@@ -136,7 +136,12 @@ impl Managers {
 
     /// A channel to a manager, another one than the time before if that was of no use.
     pub fn dial(&self) -> Result<Channel, ConnectError> {
-        self.dial_next(&self.addrs())
+        self.dial_next(Purpose::General, &self.addrs())
+    }
+
+    /// Returns a channel to the next manager to ask for a new certificate.
+    pub(crate) fn dial_for_renewal(&self) -> Result<Channel, ConnectError> {
+        self.dial_next(Purpose::Renewal, &self.addrs())
     }
 
     /// Returns the channel of the agent's latest session, so that other RPCs need no connection of their own.
@@ -147,13 +152,16 @@ impl Managers {
     /// A channel to a manager that is not this node, another one than the time before.
     pub fn dial_other(&self) -> Result<Channel, ConnectError> {
         let own = self.membership().advertise_addr;
-        self.dial_next(&self.addrs().into_iter().filter(|addr| *addr != own).collect::<Vec<_>>())
+        self.dial_next(
+            Purpose::General,
+            &self.addrs().into_iter().filter(|addr| *addr != own).collect::<Vec<_>>(),
+        )
     }
 
-    fn dial_next(&self, addrs: &[String]) -> Result<Channel, ConnectError> {
+    fn dial_next(&self, purpose: Purpose, addrs: &[String]) -> Result<Channel, ConnectError> {
         let addr = self
             .turns()
-            .next(addrs)
+            .next(purpose, addrs)
             .ok_or("this node has no manager address: join it to the cluster again")?;
         let period = *self.inner.heartbeat_period.lock().unwrap_or_else(PoisonError::into_inner);
         let is_own = addr == self.lock().advertise_addr;
@@ -240,7 +248,7 @@ impl Managers {
     pub fn go_by(&self, manager: String) -> Result<(), crate::identity::IdentityError> {
         self.change(|membership| remember(membership, vec![manager]))?;
         // It is the next to be dialled.
-        *self.turns() = DialOrder::default();
+        *self.turns() = DialOrders::default();
         self.inner.silence.send_modify(ContactFailures::begin_anew);
         Ok(())
     }
@@ -254,7 +262,7 @@ impl Managers {
         self.inner.leaving.store(leaving, Ordering::Relaxed);
     }
 
-    fn turns(&self) -> MutexGuard<'_, DialOrder> {
+    fn turns(&self) -> MutexGuard<'_, DialOrders> {
         self.inner.turns.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -385,7 +393,7 @@ impl Connector for Managers {
         }
         if self.membership().role == Role::Manager {
             // What was dialled last works; the next time the own listener is the first again.
-            *self.turns() = DialOrder::default();
+            *self.turns() = DialOrders::default();
         }
         let told = DesiredNodeState { role, in_group };
         if self.inner.told.send_replace(Some(told)) != Some(told) {

@@ -223,7 +223,7 @@ async fn renew(node: &Node, parts: &Parts) -> Result<(), String> {
     let (role, material) = match node.recertified(parts).await.map_err(|error| full_chain(&error))? {
         Some(material) => (Role::Manager, material),
         None => {
-            let channel = parts.managers.dial().map_err(|error| error.to_string())?;
+            let channel = parts.managers.dial_for_renewal().map_err(|error| error.to_string())?;
             enrol::renew(channel, &parts.credentials).await.map_err(|error| full_chain(&error))?
         }
     };
