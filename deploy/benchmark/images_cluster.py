@@ -39,7 +39,8 @@ class ImageCluster:
             )
             yield
         finally:
-            self.base.down()
+            # Removing millions of files takes minutes.
+            self.base.command("down", "--name", self.base.name, timeout=TIMEOUT)
 
     def enter(self, node: str) -> list[str]:
         """Returns the prefix that runs a command in the network namespace of a node, or of the `fabric`."""
