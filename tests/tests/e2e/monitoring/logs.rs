@@ -66,22 +66,28 @@ fn follow_across_an_election(cluster: &TestCluster) -> Result<()> {
     cluster.shoal(&Vec::from_iter(create.split(' ').chain([COUNTER])))?;
     let leader = leader_via(cluster, "m1")?;
     let survivor = if leader == "m1" { "m2" } else { "m1" };
-    let path = cluster.dir().join("followed");
-    let mut command = Command::new(program()?);
-    command.args(["service", "logs", "--follow", "--raw", "counter"]).stdout(File::create(&path)?);
-    command.env("SHOAL_HOST", format!("unix://{}", cluster.node(survivor).socket().display()));
-    let _follower = Background(command.spawn()?);
+    let paths = ["followed-service", "followed-task"].map(|name| cluster.dir().join(name));
+    let follow = |line: &str, output: File| -> Result<Background> {
+        let mut command = Command::new(program()?);
+        command.args(line.split(' ')).stdout(output);
+        command.env("SHOAL_HOST", format!("unix://{}", cluster.node(survivor).socket().display()));
+        Ok(Background(command.spawn()?))
+    };
+    let _service = follow("service logs --follow --raw counter", File::create(&paths[0])?)?;
+    let _task = follow("logs --follow counter.1", File::create(&paths[1])?)?;
     let await_count = |count: usize| {
         let expected: String = (0..count).map(|number| format!("{number}\n")).collect();
         cluster.wait_until(&format!("{count} lines arrive once each"), SOON, || {
-            let followed = fs::read_to_string(&path)?;
-            ensure!(followed.starts_with(&expected), "{followed:?}");
+            for path in &paths {
+                let followed = fs::read_to_string(path)?;
+                ensure!(followed.starts_with(&expected), "{}: {followed:?}", path.display());
+            }
             Ok(true)
         })
     };
     await_count(3)?;
     kill_leader(cluster, &leader, survivor)?;
-    await_count(fs::read_to_string(&path)?.lines().count() + 20)?;
+    await_count(fs::read_to_string(&paths[0])?.lines().count() + 20)?;
     cluster.on(cluster.node(&leader).start())?;
     await_nodes(cluster)
 }
