@@ -21,6 +21,10 @@ pub(crate) fn check(observed: &Observed, lost: &LostNodes<'_>) -> Option<Check> 
             .map_or_else(|| Object::new("service", name, "", "routes"), Object::service)
     };
     let mut problems = responses::problems(observed, lost);
+    let errors = match problems.len() {
+        0 => String::new(),
+        count => format!(", {count} returning 5xx errors"),
+    };
     for router in &listed.skipped {
         problems.push(object(&router.service).problem(Harm::Degraded, why_skipped(router), "shoal route ls"));
     }
@@ -31,6 +35,6 @@ pub(crate) fn check(observed: &Observed, lost: &LostNodes<'_>) -> Option<Check> 
         problems.push(object(EDGE_SERVICE).problem(harm, reason, "").caused_by(lost.latest()));
     }
     let summary =
-        format!("{}, {running} of {desired} proxies running", counted(listed.routes.len(), "route"));
+        format!("{}{errors}, {running} of {desired} proxies running", counted(listed.routes.len(), "route"));
     Some(Check::new(summary, problems))
 }

@@ -21,6 +21,12 @@ fn errors_are_a_problem_while_they_are_significant_and_continue() {
 }
 
 #[test]
+fn the_summary_counts_the_routes_with_errors() {
+    let shown = status(|it| respond(it, 1, [200, 200, 0])).to_string();
+    assert!(shown.contains("1 route, 1 returning 5xx errors, 3 of 3 proxies running"), "{shown}");
+}
+
+#[test]
 fn responses_are_summed_over_nodes() {
     let found = problems(|it| (1..=3).for_each(|number| respond(it, number, [1, 1, 0])));
     assert_eq!(found, ["web: 3 of 3 responses of a.test in 5 minutes were 5xx"]);

@@ -129,6 +129,6 @@ mod tests {
         let listed = ListAlertsResponse { alerts: alerts.into(), ..Default::default() };
         let shown = text(view(&context(Level::Viewer, ""), listed));
         assert!(shown.contains("Duration w1 Firing Down shoal node ps w1"), "{shown}");
-        assert!(shown.ends_with("w2 Resolved Down now 01-01 00:00 UTC 3 minutes"), "{shown}");
+        assert!(shown.ends_with("w2 Resolved Down now Jan 1 00:00 UTC 3 minutes"), "{shown}");
     }
 }

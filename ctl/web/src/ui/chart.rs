@@ -95,7 +95,7 @@ mod tests {
         let marks = [Mark { at_ms: 25, title: "shop release 2".into(), url: String::new() }];
         let svg = chart.view(&Axis { start_ms: 0, end_ms: 100, step_ms: 10, marks: &marks }).0;
         for part in
-            ["\"0.0,15.0 10.0,100.0\"", "\"90.0,100.0 90.0,100.0\"", "x1=\"25.0\"", "Peak 50 at 01-01 00:00"]
+            ["\"0.0,15.0 10.0,100.0\"", "\"90.0,100.0 90.0,100.0\"", "x1=\"25.0\"", "Peak 50 at Jan 1 00:00"]
         {
             assert!(svg.contains(part), "{part} in {svg}");
         }

@@ -3,6 +3,9 @@
 use docker_core::times::rfc3339_millis;
 pub use proto::{byte_size::format as bytes, shell::quote_if_needed as shell_word};
 
+const MONTHS: [&str; 12] =
+    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+
 pub fn cpus(nano_cpus: u64) -> String {
     decimal(nano_cpus as f64 / 1e9)
 }
@@ -17,9 +20,12 @@ pub fn decimal(value: f64) -> String {
     ((value * scale).round() / scale).to_string()
 }
 
-/// Formats `01-31 23:00`, in UTC.
+/// Formats `Jan 31 23:00`, in UTC.
 pub fn minute(at_ms: i64) -> String {
-    rfc3339_millis(at_ms).get(5..16).unwrap_or_default().replace('T', " ")
+    let time = rfc3339_millis(at_ms);
+    let month = time[5..7].parse::<usize>().ok().and_then(|month| MONTHS.get(month.checked_sub(1)?));
+    let (day, clock) = (time[8..10].trim_start_matches('0'), &time[11..16]);
+    month.map(|month| format!("{month} {day} {clock}")).unwrap_or_default()
 }
 
 /// Formats `5m ago` or `in 3d`.
@@ -48,6 +54,11 @@ pub fn sentence(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_date_names_its_month() {
+        assert_eq!([0, 364 * 86_400_000 - 1].map(minute), ["Jan 1 00:00", "Dec 30 23:59"]);
+    }
 
     #[test]
     fn values_are_compact() {
