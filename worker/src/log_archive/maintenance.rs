@@ -10,6 +10,7 @@ use proto::{
 use std::{
     fs::{self, File},
     io,
+    os::unix::fs::MetadataExt,
     sync::{Arc, PoisonError},
     time::{Duration, Instant},
 };
@@ -52,9 +53,41 @@ impl LogArchive {
 
     /// Evicts files to free `wanted` bytes, and returns the bytes that it freed.
     pub(crate) fn reclaim(&self, wanted: u64) -> u64 {
+        // The spool goes first, or a flood's backlog would displace the archived logs of other services.
+        let freed = self.reclaim_spool(wanted);
         let used = self.index().tasks.values().flat_map(|log| &log.segments).map(|file| file.bytes).sum();
-        let limit = limit_under_pressure(used, wanted);
-        limit.map_or(0, |max_bytes| self.evict(LogRetention { max_bytes, ..self.retention() }))
+        let limit = limit_under_pressure(used, wanted.saturating_sub(freed));
+        freed + limit.map_or(0, |max_bytes| self.evict(LogRetention { max_bytes, ..self.retention() }))
+    }
+
+    /// Drops spooled files by the archive's rules. Like a shim, it needs no lock for that.
+    fn reclaim_spool(&self, wanted: u64) -> u64 {
+        let mut spooled = Vec::new();
+        for (task, number) in self.directory.list_spool().unwrap_or_default() {
+            let path = self.directory.spooled(task, number);
+            if let (Some(source), Ok(metadata)) = (self.source(task), fs::metadata(&path)) {
+                spooled.push((path, source, metadata));
+            }
+        }
+        let files: Vec<ArchivedFile<'_>> = spooled
+            .iter()
+            .map(|(_, source, metadata)| ArchivedFile {
+                service: &source.service,
+                last_ms: metadata.mtime().saturating_mul(1000),
+                bytes: metadata.len(),
+            })
+            .collect();
+        let used = files.iter().map(|file| file.bytes).sum();
+        let Some(max_bytes) = limit_under_pressure(used, wanted) else { return 0 };
+        let retention = LogRetention { max_bytes, ..self.retention() };
+        let mut freed = 0;
+        for at in to_evict(&files, retention, Timestamp::now().as_millisecond()) {
+            // It may have been compressed meanwhile.
+            if fs::remove_file(&spooled[at].0).is_ok() {
+                freed += files[at].bytes;
+            }
+        }
+        freed
     }
 
     /// Returns whether the spool had files.
@@ -206,6 +239,17 @@ mod tests {
         node.archive.reap(task);
         node.compress();
         assert_eq!(segments(), 3);
+    }
+
+    #[test]
+    fn disk_pressure_drops_the_oldest_spooled_files() {
+        let node = TestNode::create();
+        let task = node.start(1, "shop");
+        for number in 1..=4 {
+            File::create(node.archive.directory.spooled(task, number)).unwrap().set_len(32 << 20).unwrap();
+        }
+        assert_eq!(node.archive.reclaim(u64::MAX), 64 << 20);
+        assert_eq!(node.archive.directory.list_spool().unwrap(), [(task, 3), (task, 4)]);
     }
 
     #[test]
