@@ -1,5 +1,6 @@
 //! Records and delivers alerts. The daemon supplies the incidents, and the rules are in [`manager_core::alerts`].
 
+mod checkpoint_file;
 mod delivery;
 mod heartbeat;
 mod quorum;
@@ -9,12 +10,13 @@ mod store;
 pub(crate) use heartbeat::Heartbeats;
 
 use crate::{clock::Clock, consensus::store::Store};
+use checkpoint_file::CheckpointFile;
 use delivery::Deliveries;
 use futures::future::BoxFuture;
 use manager_core::alerts::{self, Timing, Tracker};
 use proto::model::{NodeId, alert::Incident};
 use quorum::QuorumLoss;
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 use store::AlertStore;
 use tracing::warn;
 
@@ -43,17 +45,21 @@ pub struct Alerting {
     tracker: Tracker,
     deliveries: Deliveries,
     quorum_loss: Option<QuorumLoss>,
+    checkpoint_file: CheckpointFile,
+    is_checkpoint_loaded: bool,
 }
 
 impl Alerting {
     /// Returns an idle instance. Dropping it ends its deliveries.
-    pub fn new(timing: Timing) -> Self {
+    pub fn new(timing: Timing, manager_dir: &Path) -> Self {
         Self {
             timing,
             term: None,
             tracker: Tracker::new(timing),
             deliveries: Deliveries::new(timing),
             quorum_loss: None,
+            checkpoint_file: CheckpointFile::new(manager_dir),
+            is_checkpoint_loaded: false,
         }
     }
 
@@ -98,8 +104,14 @@ impl Alerting {
 
     fn watch_quorum(&mut self, manager: &ManagerView) {
         let state = manager.store.latest();
-        if manager.minority.is_some() && self.quorum_loss.is_none() {
-            self.quorum_loss = Some(QuorumLoss::new(&state, self.timing));
+        // A checkpoint needs the channels, which a starting manager does not have yet.
+        if self.quorum_loss.is_none() && alerts::is_active(&state) {
+            let saved = if self.is_checkpoint_loaded { Vec::new() } else { self.checkpoint_file.load() };
+            self.is_checkpoint_loaded = true;
+            if manager.minority.is_some() || !saved.is_empty() {
+                self.quorum_loss =
+                    Some(QuorumLoss::new(&state, self.timing, self.checkpoint_file.clone(), saved));
+            }
         }
         if let Some(loss) = &mut self.quorum_loss {
             loss.evaluate(manager);

@@ -2,12 +2,13 @@
 
 use super::{
     ManagerView,
+    checkpoint_file::CheckpointFile,
     delivery::Deliveries,
     store::{AlertStore, LocalState},
 };
 use crate::clock::Clock;
 use manager_core::{
-    alerts::{Timing, Tracker, quorum_incident},
+    alerts::{AlertChange, Timing, Tracker, quorum_incident},
     state::State,
 };
 
@@ -19,12 +20,14 @@ pub(super) struct QuorumLoss {
 }
 
 impl QuorumLoss {
-    pub(super) fn new(last: &State, timing: Timing) -> Self {
-        Self {
-            state: LocalState::new(last.without_alerts()),
-            tracker: Tracker::new(timing),
-            deliveries: Deliveries::new(timing),
-        }
+    /// Continues from the checkpoint `saved`, which is empty for a new loss.
+    pub(super) fn new(last: &State, timing: Timing, file: CheckpointFile, saved: Vec<AlertChange>) -> Self {
+        let state = LocalState::new(last.without_alerts());
+        state.change(&mut |state| state.alerts().follow_settings(last.alerts()));
+        state.change(&mut |_| saved.clone());
+        // Detached, so that it saves the last change after the state is dropped.
+        tokio::spawn(file.follow(state.watch(), saved));
+        Self { state, tracker: Tracker::new(timing), deliveries: Deliveries::new(timing) }
     }
 
     pub(super) fn evaluate(&mut self, manager: &ManagerView) {

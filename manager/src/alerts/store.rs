@@ -1,11 +1,11 @@
-//! Where alerts are recorded: in Raft, or in memory while there is no quorum.
+//! Where alerts are recorded: in Raft, or in a private copy of the state while there is no quorum.
 
 use crate::consensus::store::{ProposeError, Store};
 use manager_core::{
     alerts::{AlertChange, transaction},
     state::{Refusal, State},
 };
-use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::watch;
 
 /// Decides changes from a state.
 type Decide<'a> = dyn FnMut(&State) -> Vec<AlertChange> + Send + 'a;
@@ -19,7 +19,7 @@ pub(super) enum AlertStore {
 
 /// A manager's private copy of the state. Clones share it.
 #[derive(Clone)]
-pub(super) struct LocalState(Arc<Mutex<State>>);
+pub(super) struct LocalState(watch::Sender<State>);
 
 impl AlertStore {
     /// Returns the state with every recorded delivery. It fails on a former leader.
@@ -55,19 +55,26 @@ impl AlertStore {
 
 impl LocalState {
     pub(super) fn new(state: State) -> Self {
-        Self(Arc::new(Mutex::new(state)))
+        Self(watch::Sender::new(state))
     }
 
     pub(super) fn snapshot(&self) -> State {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.borrow().clone()
+    }
+
+    pub(super) fn watch(&self) -> watch::Receiver<State> {
+        self.0.subscribe()
     }
 
     pub(super) fn change(&self, decide: &mut Decide<'_>) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let changes = decide(&state);
-        if !changes.is_empty() {
-            let decided = transaction(&state, changes);
+        self.0.send_if_modified(|state| {
+            let changes = decide(state);
+            if changes.is_empty() {
+                return false;
+            }
+            let decided = transaction(state, changes);
             state.apply(&decided).expect("the lock keeps the revision current");
-        }
+            true
+        });
     }
 }

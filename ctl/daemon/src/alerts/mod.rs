@@ -15,7 +15,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Runs until it is aborted. It does nothing on a worker.
 pub(crate) async fn run(node: Node) {
     let timing = Timing { delay: node.config.alert_delay };
-    let (mut alerting, mut rounds) = (Alerting::new(timing), ticks(timing.evaluation()));
+    let mut alerting = Alerting::new(timing, &node.config.manager_dir());
+    let mut rounds = ticks(timing.evaluation());
     loop {
         rounds.tick().await;
         let view = match node.answering_manager() {

@@ -21,7 +21,7 @@ mod tracker;
 
 pub use listing::{describe_channel, list};
 pub use messages::{record_attempt, test_message};
-pub use quorum::quorum_incident;
+pub use quorum::{checkpoint, quorum_incident};
 pub use record::{Alert, AlertChange, Alerts, Channel, Silence, Thresholds};
 pub use requests::{AlertError, create_channel, find_channel, set_thresholds, thresholds};
 pub use silences::silence;

@@ -1,8 +1,12 @@
-//! Which manager reports a lost quorum.
+//! Which manager reports a lost quorum, and what it keeps across a restart.
 
+use super::{AlertChange, Alerts};
 use crate::{cluster::membership::name_of, state::State};
-use proto::model::{NodeId, alert::Incident};
-use std::collections::BTreeSet;
+use proto::model::{
+    NodeId,
+    alert::{Incident, Notification, NotificationKind, NotifiedAlert},
+};
+use std::{collections::BTreeSet, sync::Arc};
 
 /// Returns the incident that a manager without quorum reports, given its private copy of the state. Of managers that
 /// reach each other, the one with the lowest ID reports. One that has begun continues, or it would report a recovery.
@@ -19,4 +23,35 @@ pub fn quorum_incident(state: &State, me: NodeId, reachable: &BTreeSet<NodeId>) 
         is_critical: true,
         ..Incident::default()
     })
+}
+
+/// Returns the changes that rebuild the firing alerts and the deliveries in a state that has only the channels. They
+/// contain no credentials, and are empty once the recovery is delivered.
+pub fn checkpoint(alerts: &Alerts) -> Vec<AlertChange> {
+    let mut changes: Vec<_> =
+        alerts.firing().map(|alert| AlertChange::PutAlert(Arc::new(alert.clone()))).collect();
+    for (name, channel) in &alerts.channels {
+        for (id, &at) in &channel.announced {
+            // Only a queued problem marks an alert as announced, so a placeholder passes through the outbox.
+            let placeholder = Notification {
+                id: id.clone(),
+                kind: NotificationKind::Problem,
+                at,
+                cluster: String::new(),
+                dashboard_url: String::new(),
+                alerts: vec![NotifiedAlert { id: id.clone(), ..NotifiedAlert::default() }],
+            };
+            changes.extend([
+                AlertChange::Enqueue(name.clone(), Arc::new(placeholder)),
+                AlertChange::RecordAttempt {
+                    channel: name.clone(),
+                    dequeue: Some(id.clone()),
+                    error: String::new(),
+                    at,
+                },
+            ]);
+        }
+        changes.extend(channel.outbox.iter().map(|it| AlertChange::Enqueue(name.clone(), it.clone())));
+    }
+    changes
 }

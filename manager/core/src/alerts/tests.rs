@@ -313,6 +313,36 @@ fn one_of_the_connected_managers_reports_a_lost_quorum_until_it_returns() {
 }
 
 #[test]
+fn a_restart_at_any_moment_neither_repeats_nor_loses_a_quorum_message() {
+    let lost = Incident { is_critical: true, ..incident("cluster/quorum", &[]) };
+    for restart in 0..90 {
+        let (mut cluster, spec) = (Cluster::new(), channel("ops", &[]));
+        let (replicated, mut delivered) = (cluster.state.clone(), Vec::new());
+        for step in 0..90 {
+            if step == restart {
+                let saved = checkpoint(cluster.state.alerts());
+                (cluster.state, cluster.tracker) = (replicated.clone(), Tracker::new(TIMING));
+                cluster.commit(saved);
+            }
+            delivered.extend(cluster.messages("ops"));
+            let outbox = find_channel(&cluster.state, "ops").unwrap().outbox.clone();
+            for message in outbox {
+                cluster.commit(record_attempt(
+                    &cluster.state,
+                    &spec,
+                    Some(message.id.as_str()),
+                    "",
+                    cluster.now,
+                ));
+            }
+            cluster.run(15, (step < 30).then(|| lost.clone()).as_slice());
+        }
+        assert_eq!(delivered, ["Problem quorum", "Resolved quorum"], "{restart}");
+        assert!(checkpoint(cluster.state.alerts()).is_empty(), "{restart}");
+    }
+}
+
+#[test]
 fn nothing_is_recorded_in_standby_or_with_older_managers() {
     let (mut standby, mut mixed) = (TestHarness::new(), TestHarness::new());
     standby.change(Change::ChangeBackups(vec![BackupChange::SetStandby(true)]));

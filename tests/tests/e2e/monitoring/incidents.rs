@@ -1,15 +1,14 @@
-//! The application in `deploy/shop` goes through four incidents.
+//! The application in `deploy/shop` goes through three incidents.
 
 use super::{
-    history, kill_leader, leader_via,
-    receivers::{self, Receivers, create_channel},
+    form_cluster, history, kill_leader, leader_via,
+    receivers::{self, Receivers},
 };
 use crate::{
-    routes::{await_nodes, await_output, printed, rejected, shoal},
+    routes::{await_nodes, await_output, printed, shoal},
     shop::fixture::Shop,
 };
 use anyhow::{Context, Result, ensure};
-use std::fs;
 use tests::cluster::{SOON, TestCluster};
 
 const DEPLOY: &[&str] = &["stack", "deploy", "-c", "compose.yaml", "-c", "compose.routes.yaml", "shop"];
@@ -30,19 +29,13 @@ fn each_incident_sends_one_alert_and_one_recovery() -> Result<()> {
         release_a_bug(&shop, &mut receivers).context("a release returns 500")?;
         history::check(&shop).context("the history of the release")?;
         lose_the_leader(&cluster, &mut receivers).context("the leader dies")?;
-        fail_a_backup(&cluster, &mut receivers).context("a backup fails")?;
-        lose_quorum(&cluster, &mut receivers).context("quorum is lost")?;
-        add_and_remove_channels(&cluster, &receivers).context("a heartbeat and a failing webhook")
+        fail_a_backup(&cluster, &mut receivers).context("a backup fails")
     };
     stages().with_context(|| {
         ["status", "alert ls --all"].map(|line| printed(&cluster, line).unwrap_or_default()).concat()
     })?;
 
-    let mut output = printed(&cluster, "alert channel ls --format json")?;
-    for node in cluster.names() {
-        output += &fs::read_to_string(cluster.node(&node).log())?;
-    }
-    ensure!(!output.contains(&receivers.topic_url), "a channel's URL is listed or logged");
+    receivers.ensure_url_is_hidden()?;
     drop(receivers);
     shoal(&cluster, "stack rm shop")?;
     cluster.finish()
@@ -50,18 +43,10 @@ fn each_incident_sends_one_alert_and_one_recovery() -> Result<()> {
 
 /// Forms a healthy cluster in which m1 runs every task, so that the other managers can fail.
 fn deploy_on_m1(cluster: &TestCluster) -> Result<Shop<'_>> {
-    cluster.init("m2")?;
-    cluster.join("m1", "m2", "manager")?;
-    cluster.join("m3", "m2", "manager")?;
-    await_nodes(cluster)?;
-    cluster.ignore_machine_load()?;
+    form_cluster(cluster)?;
     shoal(cluster, "swarm update --dispatcher-heartbeat 5s --edge-constraint node.hostname==m1")?;
     shoal(cluster, "node update --availability pause m2")?;
     shoal(cluster, "node update --availability pause m3")?;
-    // Under load, a node can be unresponsive for longer than the delay.
-    for node in cluster.names() {
-        shoal(cluster, &format!("alert silence --for 1h {node}"))?;
-    }
     let shop = Shop::prepare(cluster)?;
     shop.write(".env", "SHOP_TLS=off\n")?;
     shop.shoal(DEPLOY)?;
@@ -128,38 +113,4 @@ fn fail_a_backup(cluster: &TestCluster, receivers: &mut Receivers<'_>) -> Result
         shoal(cluster, "volume snapshot create shop_pgdata").map(|_| true)
     })?;
     receivers.expect("Resolved:", "shop_pgdata")
-}
-
-fn lose_quorum(cluster: &TestCluster, receivers: &mut Receivers<'_>) -> Result<()> {
-    // Delivery is at least once, so a message whose delivery is not committed yet would be repeated.
-    cluster.wait_until("the outbox is empty", SOON, || {
-        Ok(shoal(cluster, "alert channel ls --format {{.Queued}}")? == "0\n0")
-    })?;
-    let managers = [cluster.node("m2"), cluster.node("m3")];
-    managers.iter().try_for_each(|manager| cluster.on(manager.kill()))?;
-    receivers.expect("Problem:", "quorum")?;
-    managers.iter().try_for_each(|manager| cluster.on(manager.start()))?;
-    // A manager that is slow to start or to find the leader is an incident of its own.
-    receivers.expect_among_others("Resolved: quorum")?;
-    await_nodes(cluster)
-}
-
-fn add_and_remove_channels(cluster: &TestCluster, receivers: &Receivers<'_>) -> Result<()> {
-    // ntfy accepts a GET of the first URL, and rejects the second.
-    create_channel(cluster, "pulse", "--type heartbeat", &format!("{}/json?poll=1", receivers.topic_url))?;
-    let secret =
-        create_channel(cluster, "hook", "--type webhook", &format!("{}/no/such/path", receivers.topic_url))?;
-    ensure!(secret.starts_with("whsec_") && secret.lines().count() == 1, "{secret}");
-    rejected(cluster, "alert channel test hook", "404")?;
-    let output = await_output(cluster, "status", &["hook: cannot deliver alerts", "404"])?;
-    let listed = shoal(cluster, "alert channel ls --format json")?;
-    for text in [output, listed] {
-        ensure!(!text.contains(secret.trim()) && !text.contains(&receivers.topic_url), "{text}");
-    }
-    shoal(cluster, "alert channel rm hook")?;
-    rejected(cluster, "alert channel rm hook", "no such alert channel")?;
-    await_output(cluster, "status", &["3 of 3 channels working"])?;
-    cluster.wait_until("a heartbeat is delivered", SOON, || {
-        Ok(!shoal(cluster, "alert channel ls --format {{.LastDelivery}}")?.contains("never"))
-    })
 }

@@ -3,8 +3,10 @@
 mod history;
 mod incidents;
 mod logs;
+mod quorum;
 mod receivers;
 
+use crate::routes::{await_nodes, shoal};
 use anyhow::{Context, Result};
 use std::process::Child;
 use tests::cluster::{SOON, TestCluster};
@@ -18,6 +20,20 @@ impl Drop for Background {
             eprintln!("cannot stop process {}: {error}", self.0.id());
         }
     }
+}
+
+/// Forms a cluster of three managers, with the alerts about each of them silenced.
+fn form_cluster(cluster: &TestCluster) -> Result<()> {
+    cluster.init("m2")?;
+    cluster.join("m1", "m2", "manager")?;
+    cluster.join("m3", "m2", "manager")?;
+    await_nodes(cluster)?;
+    cluster.ignore_machine_load()?;
+    // Under load, a node can be unresponsive for longer than the delay.
+    for node in cluster.names() {
+        shoal(cluster, &format!("alert silence --for 1h {node}"))?;
+    }
+    Ok(())
 }
 
 fn leader_via(cluster: &TestCluster, manager: &str) -> Result<String> {

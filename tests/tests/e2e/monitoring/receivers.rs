@@ -1,6 +1,7 @@
 //! ntfy and aiosmtpd on the host outside the cluster.
 
 use super::Background;
+use crate::routes::printed;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::{
@@ -97,6 +98,16 @@ impl<'a> Receivers<'a> {
                 .all(|(title, (kind, object))| title.starts_with(*kind) && title.contains(object.as_str()));
             ensure!(agrees && titles.len() == self.expected.len(), "{titles:#?} are not {:?}", self.expected);
         }
+        Ok(())
+    }
+
+    /// Checks that the URL of `phone` is neither listed nor logged.
+    pub fn ensure_url_is_hidden(&self) -> Result<()> {
+        let mut output = printed(self.cluster, "alert channel ls --format json")?;
+        for node in self.cluster.names() {
+            output += &fs::read_to_string(self.cluster.node(&node).log())?;
+        }
+        ensure!(!output.contains(&self.topic_url), "a channel's URL is listed or logged");
         Ok(())
     }
 
