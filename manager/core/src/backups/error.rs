@@ -49,7 +49,7 @@ pub enum BackupError {
     )]
     Abandoned { volume: String, node: String },
     #[error(
-        "volume {volume} is in use on node {node}, where it has other snapshots or another owner: restore those, or use --as"
+        "volume {volume} is in use on node {node}, where it has other snapshots or another owner: restore those, or use --as; for a global service, pass --node"
     )]
     Superseded { volume: String, node: String },
     #[error(

@@ -11,8 +11,8 @@ use crate::{
     volumes::{Owner, named_sources},
 };
 use proto::model::{
-    BackupMode, BackupPolicy, Mount, NodeId, ServiceSpec, SlotKey, Task, TaskId, Template, TemplateField,
-    stack::stack_of,
+    BackupMode, BackupPolicy, Mount, NodeId, ServiceMode, ServiceSpec, SlotKey, Task, TaskId, Template,
+    TemplateField, stack::stack_of,
 };
 use std::collections::BTreeSet;
 
@@ -77,6 +77,21 @@ pub(super) fn mounters<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<Mo
     });
     let running = tasks_using(state, name, node).into_iter().filter(|task| is_live(task));
     bound.chain(running.map(|task| Mounter::of(state, task, node))).collect()
+}
+
+/// Returns the global services whose task on a node would mount a volume, regardless of their constraints.
+pub(super) fn global_mounters<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<Mounter<'a>> {
+    state
+        .services()
+        .filter(|service| matches!(service.spec.mode, ServiceMode::Global))
+        .map(|service| Mounter { state, spec: &service.spec, slot: SlotKey::Node(node), node })
+        .filter(|it| it.mounts(name))
+        .collect()
+}
+
+/// Returns whether a copy belongs to its node: a global service mounts it, and no replica is bound to it.
+pub(super) fn is_per_node(state: &State, name: &str, node: NodeId) -> bool {
+    state.bound_to(name, node).next().is_none() && !global_mounters(state, name, node).is_empty()
 }
 
 /// Returns the sorted names of the services of some slots.

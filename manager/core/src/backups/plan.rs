@@ -3,7 +3,7 @@
 use super::{
     BackupChange, BackupError, BackupSet, Busy, Operation, OperationKind, OperationVolume, Phase, Snapshot,
     command_task, maintainable,
-    mounts::{mounters, service_names},
+    mounts::{is_per_node, mounters, service_names},
     policy::placement_warning,
     policy_of, relocation,
     repositories::describe_location,
@@ -195,12 +195,19 @@ impl<'a> Planner<'a> {
         if snapshot.mode == BackupMode::Dump {
             return Err(BackupError::Dump { volume: name.to_owned(), id: snapshot.id.clone() });
         }
-        let source = copy_of(state, set).map_or(set.node, |copy| copy.node);
+        let requested = self.requested_node(&options.to_node)?;
+        // A global task has started without the removed node's data, so its volume is replaced in place.
+        let replaced = requested.filter(|&node| {
+            state.node(set.node).is_none()
+                && state.volume(name, node).is_some()
+                && is_per_node(state, name, node)
+        });
+        let source = copy_of(state, set).map(|copy| copy.node).or(replaced).unwrap_or(set.node);
         let new_name = Some(options.new_name.clone()).filter(|name| !name.is_empty());
         let mut volumes = vec![volume_of(set, &snapshot.id)];
         // A node that is down may only be restarting, so leaving it is the user's decision.
         let stays = is_ready(state, source) || (state.node(source).is_some() && new_name.is_none());
-        let target = self.requested_node(&options.to_node)?.or(stays.then_some(source));
+        let target = requested.or(stays.then_some(source));
         if let Some(new_name) = &new_name {
             check_name(new_name)?;
             check_access(state, self.user, new_name)?;

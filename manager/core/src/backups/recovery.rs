@@ -1,18 +1,20 @@
 //! A restore of the whole cluster from the bucket: the state that it starts with, and the automatic restore of its volumes.
 
 use super::{
-    BackupChange, BackupError, BackupSet, ClusterCopy, Location, Operation, SetId, select::copy_of, start,
-    transaction, update_set,
+    BackupChange, BackupError, BackupSet, ClusterCopy, Location, Operation, SetId,
+    mounts::{global_mounters, is_per_node},
+    select::copy_of,
+    start, transaction, update_set,
 };
 use crate::{
     cluster::membership,
-    orchestrator::placement,
+    orchestrator::{placement, takes_tasks},
     state::{Change, Refusal, State, Transaction},
     updater::preflight::TrialIds,
     volumes::{Contents, Status, VolumeChange, VolumeRecord, claims, describe, users},
 };
 use proto::{
-    model::{BackupMode, BackupTarget, IdSource, Timestamp},
+    model::{BackupMode, BackupTarget, IdSource, NodeId, Timestamp},
     wire::{
         GetRecoveryResponse, ResticSnapshot, StartVolumeOperationRequest,
         start_volume_operation_request as request,
@@ -56,15 +58,21 @@ pub fn prepare(state: &mut State, recovery: &Recovery, now: Timestamp) -> Result
         return Ok(Vec::new());
     }
     let (before, mut warnings) = (state.clone(), Vec::new());
-    for set in before.backups().sets.values().filter(|set| newest_in_bucket(set).is_some()) {
-        let Some(copy) = current_copy(&before, set) else { continue };
+    for set in before.backups().sets.values() {
+        let Some((copy, snapshot)) = current_copy(&before, set).zip(newest_in_bucket(set)) else { continue };
+        let (name, hostname) = (&set.name, &set.hostname);
         match await_restore(&before, set, copy) {
             Some(awaited) => _ = state.apply(&awaited)?,
             None => warnings.push(format!(
-                "volume {0} was on several nodes, and no replica is bound to the copy of node {1}; to restore that \
-                 copy: shoal volume restore --from {1} --node NODE {0}",
-                set.name, set.hostname
+                "volume {name} was on several nodes, and the copy of node {hostname} is not restored, so tasks start \
+                 without it; to restore it on NODE: shoal volume restore --snapshot {snapshot} --node NODE {name}"
             )),
+        }
+        if is_named_after_node(&before, set) {
+            warnings.push(format!(
+                "volume {name} is named after node {hostname}, so a global task on another node starts without it; \
+                 to export its files: shoal volume restore --snapshot {snapshot} -o {name}.tar {name}"
+            ));
         }
     }
     for node in before.nodes() {
@@ -93,6 +101,12 @@ fn await_restore(state: &State, set: &BackupSet, copy: &VolumeRecord) -> Option<
         awaited.changes.push(Change::ChangeVolumes(vec![VolumeChange::Put(kept)]));
     }
     Some(awaited)
+}
+
+/// Returns whether a global service mounts a set's volume by a template that expands differently on other nodes.
+fn is_named_after_node(state: &State, set: &BackupSet) -> bool {
+    is_per_node(state, &set.name, set.node)
+        && global_mounters(state, &set.name, NodeId::from_bits(0)).is_empty()
 }
 
 /// Returns the ID of the newest snapshot of a volume's files in the bucket.
@@ -148,12 +162,31 @@ fn plan(
     ids: &mut dyn IdSource,
 ) -> Result<Transaction, BackupError> {
     let snapshot = newest_in_bucket(set).unwrap_or_default().to_owned();
+    let to_node = global_target(state, set)?.map(|node| node.to_string()).unwrap_or_default();
     let restore = StartVolumeOperationRequest {
         volume: set.name.clone(),
         node: set.node.to_string(),
-        kind: Some(request::Kind::Restore(request::Restore { snapshot, ..Default::default() })),
+        kind: Some(request::Kind::Restore(request::Restore { snapshot, to_node, ..Default::default() })),
     };
     Ok(start(state, None, &restore, now, ids)?.transaction)
+}
+
+/// Returns the node for a global service's volume, which no task would follow to another one; `None` for other volumes.
+/// The choice ignores load, so that the volumes of one task stay together.
+fn global_target(state: &State, set: &BackupSet) -> Result<Option<NodeId>, BackupError> {
+    let name = &set.name;
+    if state.bound_to(name, set.node).next().is_some()
+        || state.nodes().all(|node| global_mounters(state, name, node.id).is_empty())
+    {
+        return Ok(None);
+    }
+    let eligible = state.nodes().filter(|node| {
+        takes_tasks(node)
+            && global_mounters(state, name, node.id)
+                .iter()
+                .any(|it| placement::first_unmet(node, &it.spec.task.constraints).is_none())
+    });
+    eligible.map(|node| node.id).min().map(Some).ok_or_else(|| BackupError::NoTarget(name.clone()))
 }
 
 /// Reports what is still being restored, what needs the user, and which services can run.
@@ -282,6 +315,55 @@ pub(super) mod tests {
         assert!(!step(&mut harness));
         harness.update(db, |spec| spec.task.constraints.clear());
         assert!(step(&mut harness));
+    }
+
+    #[test]
+    fn the_volume_of_a_global_service_waits_for_a_node_that_runs_it() {
+        let (mut harness, _) = recovered(service("db").global().constraint("node.hostname!=node-2"), false);
+        assert!(!step(&mut harness));
+        let eligible = harness.add(node(3));
+        assert!(step(&mut harness));
+        assert_eq!(harness.state.backups().active().next().unwrap().target, eligible);
+    }
+
+    #[test]
+    fn each_copy_of_a_global_service_is_reported_with_a_command_that_works_on_any_node() {
+        let mut harness = TestHarness::new();
+        let old = [(1, harness.add(node(1).manager())), (2, harness.add(node(2)))];
+        harness.create(service("db").global().volume("db"));
+        harness.settle();
+        let mut listings = BTreeMap::new();
+        for (number, on) in old {
+            let id = SetId::from_bits(number);
+            let set = BackupSet::new(id, harness.state.volume("db", on).unwrap(), harness.now);
+            harness.apply(&transaction(vec![BackupChange::PutSet(Box::new(set))]));
+            listings.insert(id, vec![ResticSnapshot { id: format!("s{number}"), ..Default::default() }]);
+        }
+        let recovery =
+            Recovery { target: target(), listings, nodes_lost: true, hold: false, copied_at: harness.now };
+        let warnings = prepare(&mut harness.state, &recovery, harness.now).unwrap();
+        for builder in [node(3).manager(), node(4)] {
+            let new = harness.add(builder);
+            harness.settle();
+            let state = &harness.state;
+            assert!(state.backups().sets_named("db").all(|set| copy_of(state, set).is_none()));
+            for snapshot in ["s1", "s2"] {
+                let command = format!("shoal volume restore --snapshot {snapshot} --node NODE db");
+                assert!(warnings.iter().any(|it| it.ends_with(&command)), "{warnings:?}");
+                let options = request::Restore {
+                    snapshot: snapshot.into(),
+                    to_node: new.to_string(),
+                    ..Default::default()
+                };
+                let restore = StartVolumeOperationRequest {
+                    volume: "db".into(),
+                    node: String::new(),
+                    kind: Some(request::Kind::Restore(options)),
+                };
+                let planned = start(state, None, &restore, harness.now, &mut TrialIds::default()).unwrap();
+                assert_eq!((planned.operation.source, planned.operation.target), (new, new));
+            }
+        }
     }
 
     #[test]

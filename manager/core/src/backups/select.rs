@@ -1,6 +1,10 @@
 //! Finds the volumes, snapshots and operations that a request names, among those that its user may reach.
 
-use super::{BackupError, BackupSet, Operation, Snapshot, mounts::mounters, sources};
+use super::{
+    BackupError, BackupSet, Operation, Snapshot,
+    mounts::{is_per_node, mounters},
+    sources,
+};
 use crate::{
     authz::is_own_volume,
     requests::find,
@@ -62,7 +66,8 @@ pub(super) fn copy_of<'a>(state: &'a State, set: &BackupSet) -> Option<&'a Volum
     copies.retain(|copy| {
         copy.status != Status::Unused && state.backups().sets_named(&set.name).all(|it| it.node != copy.node)
     });
-    copies.pop().filter(|_| copies.is_empty())
+    // A global task's new volume does not continue the data of another node.
+    copies.pop().filter(|copy| copies.is_empty() && !is_per_node(state, &copy.name, copy.node))
 }
 
 /// Returns the set that receives a copy's snapshots.
