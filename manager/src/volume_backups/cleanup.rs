@@ -1,6 +1,6 @@
 //! Removes what operations leave on nodes: staging directories, dumps and old copies.
 
-use super::{VolumeBackups, restore::relay_path};
+use super::{VolumeBackups, driver::Driver, restore::relay_path};
 use crate::{clock::Clock, rpc::status::of_propose};
 use manager_core::backups::{self, OperationId, OperationKind, Retirement};
 use proto::wire::{
@@ -14,7 +14,7 @@ use tracing::info;
 /// Deleting a volume with many files takes minutes.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Discards the leftovers of a finished operation.
+/// Discards the leftovers of a finished operation, and runs the `after` commands that it missed.
 pub(super) async fn discard(leader: &VolumeBackups, id: OperationId) -> Result<(), Status> {
     let Some(operation) = leader.store.latest().backups().operation(id).cloned() else { return Ok(()) };
     let (steps, node) = (&leader.steps, operation.target);
@@ -25,6 +25,8 @@ pub(super) async fn discard(leader: &VolumeBackups, id: OperationId) -> Result<(
             steps.delete_repository(node, relay_path(id, volume)).await?;
         }
     }
+    let driver = Driver::new(leader, operation);
+    Box::pin(driver.run_missed_after()).await?;
     leader.commit(&|state| Ok(backups::record_discarded(state, id))).await
 }
 

@@ -35,6 +35,8 @@ pub(super) struct Pending {
     pub errors: Vec<String>,
     /// The hooks whose `before` command may have run.
     pub hooks: Vec<Hook>,
+    /// Whether an `after` command failed, or found no task to run in.
+    pub has_missed_after: bool,
 }
 
 /// The progress of an operation. It is not replicated.
@@ -45,6 +47,8 @@ pub(super) struct Progress {
     /// The total of a step that reports none; zero if it is unknown.
     pub expected_bytes: u64,
     pub estimated_downtime_ms: Option<i64>,
+    /// Whether this leader drove the whole operation, and ran `after` for each `before`.
+    pub has_completed_hooks: bool,
 }
 
 /// Runs an operation, and records its outcome. Fails only if that cannot be recorded.
@@ -53,8 +57,7 @@ pub(super) async fn drive(leader: &VolumeBackups, id: OperationId) -> Result<(),
     leader.progress().retain(|id, _| leader.store.latest().backups().operation(*id).is_some());
     let (kind, volumes) = (operation.kind.name(), Vec::from_iter(operation.names()).join(","));
     info!(operation = %id, kind, %volumes, phase = ?operation.phase, "volume operation started");
-    let target_since = leader.store.latest().backups().target_since;
-    let driver = Driver { leader, operation, target_since, pending: Mutex::default() };
+    let driver = Driver::new(leader, operation);
     let is_finished = |state: &State| state.backups().operation(id).is_none_or(Operation::is_finished);
     let result = tokio::select! {
         biased;
@@ -76,12 +79,19 @@ pub(super) async fn drive(leader: &VolumeBackups, id: OperationId) -> Result<(),
         None => info!(operation = %id, kind, %volumes, "volume operation finished"),
     }
     driver.run_after().await;
+    let has_completed_hooks = driver.operation.phase == Phase::Queued && !driver.pending().has_missed_after;
+    leader.progress().entry(id).or_default().has_completed_hooks = has_completed_hooks;
     driver.discard_unused_captures().await;
     driver.discard_failed_transfers().await;
     Ok(())
 }
 
-impl Driver<'_> {
+impl<'a> Driver<'a> {
+    pub(super) fn new(leader: &'a VolumeBackups, operation: Operation) -> Self {
+        let target_since = leader.store.latest().backups().target_since;
+        Self { leader, operation, target_since, pending: Mutex::default() }
+    }
+
     fn run(&self) -> BoxFuture<'_, Result<(), Status>> {
         Box::pin(async move {
             self.advance(Phase::Running).await?;

@@ -1,14 +1,18 @@
 //! The commands that a policy runs in a task: `before`, `after` and that of a dump.
 
 use super::{driver::Driver, of_backup};
-use manager_core::{backups, images::replication::is_up, state::State};
+use manager_core::{
+    backups::{self, OperationKind},
+    images::replication::is_up,
+    state::State,
+};
 use proto::{
     model::{BackupMode, BackupPolicy, TaskId},
     wire::volume_step::{Exec, Kind},
 };
 use std::time::Duration;
 use tokio::time::timeout;
-use tonic::Status;
+use tonic::{Code, Status};
 use tracing::warn;
 
 /// How long `after` waits for the replacement of a task that was stopped.
@@ -19,7 +23,7 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(300);
 pub(super) struct Hook {
     volume: String,
     policy: BackupPolicy,
-    /// Whether the snapshot replaces the task.
+    /// Whether the task may be replaced before `after` runs.
     restarts: bool,
 }
 
@@ -69,9 +73,31 @@ impl Driver<'_> {
             if let Err(status) = self.after(&hook).await {
                 warn!(volume = %hook.volume, "the backup's `after` command failed");
                 self.pending().errors.push(status.message().to_owned());
+                self.pending().has_missed_after = true;
             }
             self.pending().hooks.pop();
         }
+    }
+
+    /// Runs the `after` commands that a failed snapshot may have missed. Fails only if the node is unreachable.
+    pub(super) async fn run_missed_after(&self) -> Result<(), Status> {
+        let operation = &self.operation;
+        let OperationKind::Snapshot { mode } = operation.kind else { return Ok(()) };
+        let is_done = self.leader.progress().get(&operation.id).is_some_and(|it| it.has_completed_hooks);
+        if is_done || !backups::needs_after_hook(&self.state(), operation) {
+            return Ok(());
+        }
+        for mut hook in self.hooks(mode).into_iter().rev() {
+            // The tasks of a node that was down are replaced in every mode.
+            hook.restarts = true;
+            match self.after(&hook).await {
+                Ok(()) => {}
+                Err(status) if status.code() == Code::Unavailable => return Err(status),
+                Err(_) => warn!(volume = %hook.volume, "the backup's `after` command failed"),
+            }
+        }
+        // The wait for a task also ends when its node goes down.
+        self.leader.steps.peer(operation.source).map(drop)
     }
 
     async fn after(&self, hook: &Hook) -> Result<(), Status> {
@@ -87,7 +113,10 @@ impl Driver<'_> {
                 hook.volume
             )));
         }
-        let Some(task) = self.task(&self.state(), hook)? else { return Ok(()) };
+        let Some(task) = self.task(&self.state(), hook)? else {
+            self.pending().has_missed_after = true;
+            return Ok(());
+        };
         self.exec("after", &hook.volume, exec(task, &hook.policy.after)).await
     }
 
@@ -109,7 +138,9 @@ impl Driver<'_> {
         let command = format!("the `{purpose}` command of volume {volume}");
         self.show(format!("running {command}"));
         let result = self.step(self.operation.source, Kind::Exec(exec)).await;
-        result.map(drop).map_err(|status| Status::aborted(format!("{command} failed: {}", status.message())))
+        result
+            .map(drop)
+            .map_err(|status| Status::new(status.code(), format!("{command} failed: {}", status.message())))
     }
 }
 

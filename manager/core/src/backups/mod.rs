@@ -46,7 +46,9 @@ pub use error::{BackupError, ErrorKind};
 pub use holds::{Busy, check_idle, has_stopped};
 pub(crate) use holds::{decide, pending_reason};
 pub use mounts::command_task;
-pub use phases::{abandon_operations, advance, cancel, finish, may_begin, record_discarded};
+pub use phases::{
+    abandon_operations, advance, cancel, finish, may_begin, needs_after_hook, record_discarded,
+};
 pub use plan::{Planned, start};
 pub use policy::{declare_policies, policy_of, set_policy};
 pub use record::{

@@ -4,7 +4,7 @@
 
 use super::{
     BackupChange, BackupError, Operation, OperationId, OperationKind, Phase, Retirement, has_stopped,
-    holds::held_tasks, relocation, switch::retirement, transaction,
+    holds::held_tasks, policy_of, relocation, switch::retirement, transaction,
 };
 use crate::{
     orchestrator::is_lost,
@@ -27,7 +27,29 @@ pub(super) fn find(state: &State, id: OperationId) -> Result<&Operation, BackupE
 pub fn may_begin(state: &State, operation: &Operation) -> bool {
     let is_earlier =
         |other: &Operation| other.sequence < operation.sequence && other.conflicts_with(operation);
-    !state.backups().active().any(is_earlier) && !awaits_retirement(state, operation)
+    !state.backups().active().any(is_earlier)
+        && !awaits_retirement(state, operation)
+        && !awaits_after_hook(state, operation)
+}
+
+/// Returns whether a snapshot must wait for a failed one's `after` command, which would undo its own `before`.
+fn awaits_after_hook(state: &State, operation: &Operation) -> bool {
+    matches!(operation.kind, OperationKind::Snapshot { .. })
+        && state.backups().operations.values().any(|other| {
+            other.source == operation.source
+                && other.conflicts_with(operation)
+                && needs_after_hook(state, other)
+        })
+}
+
+/// Returns whether a failed or canceled snapshot may have run `before` without `after`. [`record_discarded`] ends that.
+pub fn needs_after_hook(state: &State, operation: &Operation) -> bool {
+    matches!(operation.kind, OperationKind::Snapshot { .. })
+        && operation.error.is_some()
+        && operation.has_leftovers
+        && operation
+            .names()
+            .any(|name| policy_of(state, name, operation.source).is_some_and(|it| !it.after.is_empty()))
 }
 
 pub(super) fn awaits_retirement(state: &State, operation: &Operation) -> bool {

@@ -117,3 +117,23 @@ fn the_history_of_operations_is_bounded() {
     (0..40).for_each(|_| cluster.take_snapshot());
     assert_eq!(cluster.harness.state.backups().operations.len(), 32);
 }
+
+#[test]
+fn the_after_hook_of_a_failed_snapshot_precedes_the_next_snapshot() {
+    let mut cluster = Cluster::with(db());
+    let mut policy: BackupPolicy = "@daily".parse().unwrap();
+    policy.after = vec!["resume".to_owned()];
+    let set = set_policy(&cluster.harness.state, None, DATA, Some(policy), cluster.harness.now);
+    cluster.harness.apply(&set.unwrap().0);
+    let failed = cluster.start(Kind::Snapshot(Default::default())).unwrap();
+    cluster.advance(failed, Phase::Running).unwrap();
+    cluster.finish(failed, Some("disk full"));
+    assert!(needs_after_hook(&cluster.harness.state, &cluster.operation(failed)));
+
+    let next = cluster.start(Kind::Snapshot(Default::default())).unwrap();
+    assert!(!may_begin(&cluster.harness.state, &cluster.operation(next)));
+    cluster.harness.apply(&record_discarded(&cluster.harness.state, failed));
+    cluster.advance(next, Phase::Running).unwrap();
+    cluster.store(next);
+    assert!(!needs_after_hook(&cluster.harness.state, &cluster.operation(next)));
+}
