@@ -146,6 +146,45 @@ fn a_restart_or_a_discard_rolls_back_only_before_the_commit_point() {
 }
 
 #[test]
+fn a_commit_completes_after_the_rollback_of_a_restart() {
+    for steps in 1..=3 {
+        let node = Fixture::crashed_after(steps);
+        node.copies.volumes.recover_commits();
+        assert!(node.commit().unwrap());
+        assert_eq!(node.contents(), ["db=new", "db.kept=old"], "after step {steps}");
+    }
+}
+
+#[test]
+fn a_commit_completes_after_a_crash_while_writing_its_mark() {
+    let node = Fixture::crashed_after(1);
+    fs::remove_file(node.path("db/commit.json")).unwrap();
+    fs::write(node.path("db/.commit.json"), "{").unwrap();
+    node.copies.volumes.recover_commits();
+    assert_eq!(node.contents(), ["db=old"]);
+    assert!(node.commit().unwrap());
+    assert_eq!(node.contents(), ["db=new", "db.kept=old"]);
+}
+
+#[test]
+fn the_commit_of_a_new_volume_completes_after_a_crash_on_either_side_of_the_commit_point() {
+    for is_renamed in [false, true] {
+        let node = Fixture::empty();
+        node.stage();
+        node.commit().unwrap();
+        let staging = node.copies.create_staging("op", "db").unwrap();
+        node.copies.complete_staging("op", "db").unwrap();
+        if !is_renamed {
+            fs::rename(node.path("db/_data"), staging.join("_data")).unwrap();
+        }
+        node.copies.volumes.recover_commits();
+        assert_eq!(node.path("db/_data").exists(), is_renamed);
+        assert!(!node.commit().unwrap());
+        assert_eq!(node.contents(), ["db=new"]);
+    }
+}
+
+#[test]
 fn an_interrupted_repetition_of_a_restore_is_not_committed() {
     let node = Fixture::new();
     node.stage();
