@@ -57,14 +57,16 @@ pub async fn run(session: &Session, args: LogsArgs) -> Result<(), CliError> {
         }
     };
     let mut composer = Composer::new(Style { raw: true, ..style });
+    // Opened in either case: it fails if the task's node is down, while a search only warns.
+    let mut log = open_task(&client, &task, Action::Logs(options)).await?;
     if let Some(search) = &mut search {
+        drop(log);
         while let Some(batch) = search.next().await? {
             for line in batch.lines {
                 session.printer.written(composer.line(&task.id, line))?;
             }
         }
     } else {
-        let mut log = open_task(&client, &task, Action::Logs(options)).await?;
         while let Some(kind) = log.next().await? {
             let Kind::Log(chunk) = kind else { continue };
             if !chunk.warning.is_empty() {
