@@ -96,4 +96,4 @@ def memory_growth(cluster: ImageCluster, samples: Samples) -> Iterator[None]:
             yield
         finally:
             done.set()
-        samples.add(MEMORY, growth.result())
+            samples.add(MEMORY, growth.result())
