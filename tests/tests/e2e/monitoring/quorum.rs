@@ -28,7 +28,9 @@ fn a_restarted_survivor_sends_one_alert_and_one_recovery() -> Result<()> {
     })?;
     receivers.expect("Resolved:", "quorum")?;
     cluster.wait_until("the checkpoint is removed", SOON, || Ok(!checkpoint.exists()))?;
-    receivers.expect_no_more()
+    receivers.expect_no_more()?;
+    drop(receivers);
+    cluster.finish()
 }
 
 #[test]
