@@ -1,7 +1,7 @@
 //! Tracks the cluster's current leader, as seen from this manager.
 
-use crate::consensus::raft::{AddressBook, Contacts, Dial, Member, Network, Raft, RaftId};
-use manager_core::{liveness::LATE, state::State};
+use crate::consensus::raft::{AddressBook, Contacts, Dial, Latencies, Member, Network, Raft, RaftId};
+use manager_core::{cluster::latency::no_leader_message, liveness::LATE, state::State};
 use openraft::{ServerState, metrics::RaftServerMetrics};
 use proto::{
     error_detail::StatusExt,
@@ -43,6 +43,7 @@ pub struct Leadership {
     addresses: AddressBook,
     dial: Arc<dyn Dial>,
     contacts: Contacts,
+    latencies: Latencies,
     /// The channel to the last leader, kept so that calls share one connection.
     channel: Arc<Mutex<Option<(Member, Channel)>>>,
     /// Held by each call that is answered here, and by who hands the lead over.
@@ -52,8 +53,17 @@ pub struct Leadership {
 impl Leadership {
     /// Follows the group of this manager.
     pub fn new(raft: Raft, me: RaftId, network: &Network) -> Self {
-        let Network { dial, addresses, contacts, .. } = network.clone();
-        Self { raft, me, addresses, dial, contacts, channel: Arc::default(), calls: Arc::default() }
+        let Network { dial, addresses, contacts, latencies, .. } = network.clone();
+        Self {
+            raft,
+            me,
+            addresses,
+            dial,
+            contacts,
+            latencies,
+            channel: Arc::default(),
+            calls: Arc::default(),
+        }
     }
 
     /// The leader's number, if there is a leader.
@@ -205,30 +215,24 @@ impl Leadership {
         Ok(channel)
     }
 
-    /// The refusal when there is nobody to lead, or nobody to follow.
+    /// Returns the error for a request that found no leader with a quorum.
     pub fn no_leader(&self) -> Status {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow();
         let members = metrics.membership_config.membership();
-        let member = |id: RaftId| self.addresses.find(id).or_else(|| members.get_node(&id).cloned());
-        let voters: Vec<String> =
-            members.voter_ids().map(|id| member(id).map_or_else(|| id.to_string(), |it| it.addr)).collect();
+        let mut round_trips = self.latencies.responding();
+        round_trips.insert(self.me, Duration::ZERO);
+        let voter = |id: RaftId| {
+            let member = self.addresses.find(id).or_else(|| members.get_node(&id).cloned());
+            (member.map_or_else(|| id.to_string(), |it| it.addr), round_trips.get(&id).copied())
+        };
+        let voters: Vec<_> = members.voter_ids().map(voter).collect();
         if voters.is_empty() {
             return Status::unavailable(
                 "this manager is still joining and has not heard from a leader yet: try again in a moment",
             );
         }
-        Status::unavailable(format!(
-            "the cluster has no leader: quorum requires {} of its {} managers ({}) to be running and \
-             connected. Start the missing managers or fix the network between them; services keep running \
-             in the meantime. If managers are permanently lost, run `shoal swarm init \
-             --force-new-cluster` on a remaining one. If they were replaced while this one was offline, \
-             add a current manager to `manager-addrs` in /etc/shoal/config.toml and restart this daemon",
-            voters.len() / 2 + 1,
-            voters.len(),
-            voters.join(", ")
-        ))
-        .with_reason(ErrorReason::NoLeader)
+        Status::unavailable(no_leader_message(&voters)).with_reason(ErrorReason::NoLeader)
     }
 }
 

@@ -4,6 +4,7 @@ use crate::{
     chance::Dice,
     cut_snapshot::{self, End},
     disk::FaultyDisk,
+    distant,
     faults::{Faults, Tally},
     host::{self, Host},
     invariants::{Broken, Invariants},
@@ -66,6 +67,8 @@ pub enum Kind {
     Regrouping,
     /// Something ends the sending of a snapshot in the middle (see [`crate::cut_snapshot`]).
     CutSnapshot(End),
+    /// The managers are far apart (see [`crate::distant`]).
+    Distant,
 }
 
 /// Lets a history happen.
@@ -74,7 +77,7 @@ pub fn run(seed: u64, kind: Kind, shown: bool) -> anyhow::Result<Result<Summary,
     let trace = Trace::new(shown);
     let regrouping = (kind == Kind::Regrouping).then(Regrouping::default);
     let (interval, piece) = match kind {
-        Kind::Storm | Kind::OlderCopy => (SNAPSHOT_INTERVAL, None),
+        Kind::Storm | Kind::OlderCopy | Kind::Distant => (SNAPSHOT_INTERVAL, None),
         Kind::Regrouping => (regrouping::SNAPSHOT_INTERVAL, Some(regrouping::PIECE)),
         Kind::CutSnapshot(_) => (regrouping::SNAPSHOT_INTERVAL, Some(cut_snapshot::PIECE)),
     };
@@ -90,11 +93,13 @@ pub fn run(seed: u64, kind: Kind, shown: bool) -> anyhow::Result<Result<Summary,
         Arc::new(Host::new(id, group.clone(), disk(id), users.clone(), regrouping.clone(), piece))
     };
     let hosts: Vec<Arc<Host>> = group.iter().map(host).collect();
+    let latency_min = if kind == Kind::Distant { distant::ONE_WAY } else { Duration::ZERO };
     let mut sim = Builder::new()
         .rng_seed(seed)
         .simulation_duration(Duration::from_secs(3_600))
         .tick_duration(TICK)
-        .max_message_latency(dice.millis(2, 40))
+        .min_message_latency(latency_min)
+        .max_message_latency(latency_min + dice.millis(2, 40))
         .enable_random_order()
         .build();
     for host in &hosts {
@@ -117,6 +122,7 @@ pub fn run(seed: u64, kind: Kind, shown: bool) -> anyhow::Result<Result<Summary,
             history.go_through_storm(&mut sim)?
         }
         Kind::OlderCopy => history.go_through_older_copy(&mut sim)?,
+        Kind::Distant => history.go_through_distance(&mut sim)?,
         Kind::CutSnapshot(end) => history.go_through_cut_snapshot(&mut sim, end)?,
     };
     let book = history.users.book();

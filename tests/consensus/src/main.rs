@@ -5,6 +5,7 @@
 //! consensus-tests SEED                      one history, of which the last line tells what came
 //! consensus-tests SEED older-copy           one in which a manager's disk is set back to an older copy
 //! consensus-tests SEED regrouping           one in which managers leave the group and come back
+//! consensus-tests SEED distant              one with a round trip of 500 ms
 //! consensus-tests SEED cut-snapshot         one in which a link breaks in the middle of a snapshot
 //! consensus-tests SEED regrouped-snapshot   one in which the group is set in the middle of a snapshot
 //! SHOAL_TRACE=1 … SEED                      prints what happens
@@ -16,6 +17,7 @@
 mod chance;
 mod cut_snapshot;
 mod disk;
+mod distant;
 mod faults;
 mod history;
 mod host;
@@ -46,12 +48,13 @@ fn main() -> anyhow::Result<ExitCode> {
         None => Kind::Storm,
         Some("older-copy") => Kind::OlderCopy,
         Some("regrouping") => Kind::Regrouping,
+        Some("distant") => Kind::Distant,
         Some("cut-snapshot") => Kind::CutSnapshot(End::Cut),
         Some("regrouped-snapshot") => Kind::CutSnapshot(End::Regrouped),
         Some(other) => {
             bail!(
-                "`{other}` is no kind of history: leave it out, or say `older-copy`, `regrouping`, `cut-snapshot` or \
-                 `regrouped-snapshot`"
+                "`{other}` is no kind of history: leave it out, or say `older-copy`, `regrouping`, `distant`, \
+                 `cut-snapshot` or `regrouped-snapshot`"
             )
         }
     };

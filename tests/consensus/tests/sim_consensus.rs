@@ -196,6 +196,13 @@ fn a_snapshot_goes_on_though_the_group_changes_in_the_middle_of_it() {
     }
 }
 
+#[test]
+fn managers_with_a_round_trip_of_500_ms_serve_and_fail_over() {
+    for outcome in histories_of(&["distant"], 1, number("SHOAL_SEEDS").unwrap_or(6), "") {
+        assert!(outcome.kept, "{outcome:?}");
+    }
+}
+
 /// Does nothing unless a seed is given: it is there to see a failure again.
 #[test]
 fn replay() {

@@ -62,6 +62,8 @@ pub struct View {
     pub rank: u32,
     /// Whether a majority would vote for it; `None` if it has not asked yet.
     pub backed: Option<bool>,
+    /// The [allowance](super::latency::allowance) for one round trip to the other managers.
+    pub round_trip: Duration,
 }
 
 /// What it does next.
@@ -82,13 +84,16 @@ pub fn next(view: &View) -> Step {
     let (waited, due) = match view.leader {
         Leader::Heard if view.silence < MISSED => return Step::Wait(MISSED - view.silence),
         Leader::Heard | Leader::HungUp => {
-            return Step::AskLeader(SILENT_AFTER.saturating_sub(view.silence).max(ANSWER_TIME_MIN));
+            return Step::AskLeader(
+                SILENT_AFTER.saturating_sub(view.silence).max(ANSWER_TIME_MIN) + view.round_trip,
+            );
         }
         Leader::Gone { since } => (since, Duration::ZERO),
         Leader::Silent => (view.silence, SILENT_AFTER),
-        Leader::Unknown => (view.silence, CANDIDACY),
+        // A candidate ends the leases, collects the votes, and sends its first append.
+        Leader::Unknown => (view.silence, CANDIDACY + view.round_trip * 3),
     };
-    let due = due + RANK_STEP * view.rank;
+    let due = due + (RANK_STEP + view.round_trip * 2) * view.rank;
     match view.backed {
         _ if waited < due => Step::Wait(due - waited),
         None => Step::Canvass,

@@ -9,7 +9,9 @@ const fn ms(ms: u64) -> Duration {
 
 #[test]
 fn a_leader_is_asked_before_anyone_stands() {
-    let next = |silence, leader, rank, backed| next(&View { silence: ms(silence), leader, rank, backed });
+    let next = |silence, leader, rank, backed| {
+        next(&View { silence: ms(silence), leader, rank, backed, round_trip: ms(0) })
+    };
     let gone = |since| Leader::Gone { since: ms(since) };
     let table = [
         (next(100, Leader::Heard, 0, None), Step::Wait(ms(1_000))),
@@ -31,6 +33,13 @@ fn a_leader_is_asked_before_anyone_stands() {
     for (number, (step, expected)) in table.into_iter().enumerate() {
         assert_eq!(step, expected, "line {number}");
     }
+}
+
+#[test]
+fn distant_managers_give_a_candidate_time_to_win() {
+    let view = View { silence: ms(0), leader: Leader::Unknown, rank: 0, backed: None, round_trip: ms(500) };
+    assert_eq!(next(&view), Step::Wait(ms(1_900)));
+    assert_eq!(next(&View { rank: 1, ..view }), Step::Wait(ms(2_960)));
 }
 
 #[test]
@@ -171,7 +180,13 @@ impl Group {
             return false;
         }
         let (leader, silence) = (voter.leader(now), voter.silence(now));
-        let view = View { silence, leader, rank: u32::try_from(me).unwrap(), backed: voter.backed };
+        let view = View {
+            silence,
+            leader,
+            rank: u32::try_from(me).unwrap(),
+            backed: voter.backed,
+            round_trip: ms(0),
+        };
         let mut backed = None;
         let step = next(&view);
         let pause = match step {

@@ -7,6 +7,7 @@ pub mod features;
 pub mod fence;
 pub mod force_new_cluster;
 pub mod join_tokens;
+pub mod latency;
 pub mod membership;
 pub mod raft_watermark;
 pub mod renewal;

@@ -6,7 +6,7 @@
 use super::PreVoter;
 use crate::consensus::{
     leadership::Leadership,
-    raft::{Member, Raft, RaftId, TypeConfig},
+    raft::{Member, RaftId, TypeConfig},
     store::Store,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -30,6 +30,8 @@ const REACHABLE_TIME: Duration = Duration::from_secs(2);
 const CALLS_TIME_MAX: Duration = Duration::from_millis(500);
 /// How long a successor may take to have the whole log, and to lead. After that this manager leads on.
 const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(2);
+/// The round trips of a transfer: the log, the request, new connections, the quorum check, the leases and the votes.
+const HAND_OVER_ROUND_TRIPS: u32 = 8;
 /// How long the others may take to forget the old leader.
 const RELEASE_TIME_MAX: Duration = Duration::from_millis(300);
 /// How long an election may take that nobody opposes.
@@ -56,7 +58,8 @@ impl LeaderTransfer {
         let handed = {
             let _calls = timeout(CALLS_TIME_MAX, self.leadership.hold_calls()).await;
             let _proposals = timeout(CALLS_TIME_MAX, self.store.hold_proposals()).await;
-            let handed = timeout(HAND_OVER_TIME_MAX, async {
+            let allowance = self.voter.network.latencies.allowance();
+            let handed = timeout(HAND_OVER_TIME_MAX + allowance * HAND_OVER_ROUND_TRIPS, async {
                 self.wait_for_log(successor.id).await;
                 self.ask_to_lead(successor.id, &member).await
                     && timeout(ELECTION_TIME_MAX, self.leadership.my_term_changed(Some(term))).await.is_ok()
@@ -134,13 +137,13 @@ pub async fn take_over(voter: &PreVoter) -> bool {
         return false;
     }
     voter.signs.heard();
-    leads(&voter.raft, voter.me).await
+    leads(voter).await
 }
 
-async fn leads(raft: &Raft, me: RaftId) -> bool {
-    let mut metrics = raft.server_metrics();
-    let elected = metrics.wait_for(|metrics| metrics.current_leader == Some(me));
-    matches!(timeout(ELECTION_TIME_MAX, elected).await, Ok(Ok(_)))
+async fn leads(voter: &PreVoter) -> bool {
+    let mut metrics = voter.raft.server_metrics();
+    let elected = metrics.wait_for(|metrics| metrics.current_leader == Some(voter.me));
+    matches!(timeout(voter.extend(ELECTION_TIME_MAX), elected).await, Ok(Ok(_)))
 }
 
 /// A message that has its reader take note of a vote, and changes nothing else: it goes on from an entry that nobody has.
@@ -176,5 +179,5 @@ pub(super) async fn release(voter: &PreVoter, whom: &BTreeSet<RaftId>) {
         }
     };
     // Those who are late go by their lease.
-    let _ = timeout(RELEASE_TIME_MAX, all).await;
+    let _ = timeout(voter.extend(RELEASE_TIME_MAX), all).await;
 }

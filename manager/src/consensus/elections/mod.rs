@@ -65,6 +65,7 @@ pub async fn run(voter: PreVoter) {
             leader: voter.leader(),
             rank: u32::try_from(rank).unwrap_or(u32::MAX),
             backed,
+            round_trip: voter.network.latencies.allowance(),
         };
         let step = match others.is_empty() {
             false => next(&view),

@@ -1,7 +1,7 @@
 //! Raft pre-vote, which openraft 0.9 lacks: the queries that managers exchange before one campaigns.
 
 use super::{FailureDetector, failure_detector::LeaderProbe, rollback_guard::RollbackGuard};
-use crate::consensus::raft::{Member, Network, Raft, RaftId, entry_id};
+use crate::consensus::raft::{MEASUREMENT_TIMEOUT, Member, Network, Raft, RaftId, entry_id};
 use futures::{StreamExt, stream::FuturesUnordered};
 use manager_core::cluster::{
     elections::{Leader, is_majority, would_vote},
@@ -192,9 +192,20 @@ impl PreVoter {
         is_there
     }
 
+    /// Extends the timeout of an RPC for the latency of the other managers.
+    pub(super) fn extend(&self, timeout: Duration) -> Duration {
+        self.network.latencies.extend(timeout)
+    }
+
+    /// Sends a pre-vote. The RPC outlives this call, so that a response after the caller's timeout still measures the link.
     pub(super) async fn ask(&self, id: RaftId, member: &Member) -> PreVoteResponse {
         let Ok(mut client) = self.network.client(id, member) else { return PreVoteResponse::Silent };
-        match client.canvass(self.question()).await.map(tonic::Response::into_inner) {
+        let (question, latencies, sent) = (self.question(), self.network.latencies.clone(), Instant::now());
+        let rpc = async move { client.canvass(question).await.inspect(|_| latencies.record(id, sent)) };
+        let Ok(Ok(result)) = tokio::spawn(timeout(MEASUREMENT_TIMEOUT, rpc)).await else {
+            return PreVoteResponse::Silent;
+        };
+        match result.map(tonic::Response::into_inner) {
             Ok(answer) => {
                 self.network.promises.hear(answer.promises);
                 if answer.leads { PreVoteResponse::Leads } else { PreVoteResponse::Would(answer.would_vote) }
@@ -210,7 +221,7 @@ impl PreVoter {
         let mut responses = Vec::new();
         for (id, member) in self.others() {
             responses.push(async move {
-                let response = timeout(ANSWER_TIME_MAX, self.ask(id, &member)).await;
+                let response = timeout(self.extend(ANSWER_TIME_MAX), self.ask(id, &member)).await;
                 matches!(response, Ok(PreVoteResponse::Leads | PreVoteResponse::Would(_)))
                     .then_some(member.node)
             });
@@ -226,7 +237,7 @@ impl PreVoter {
         };
         let Ok(mut client) = self.network.client(id, &member) else { return false };
         let request = CanvassRequest { from: self.me, ..CanvassRequest::default() };
-        match timeout(CANVASS_TIME_MAX, client.canvass(request)).await {
+        match timeout(self.extend(CANVASS_TIME_MAX), client.canvass(request)).await {
             Ok(Ok(answer)) => !answer.into_inner().is_member,
             // Nobody listens to it any more; or the other one is older, and does not know the question.
             Ok(Err(status)) => matches!(status.code(), Code::PermissionDenied | Code::Unimplemented),
@@ -234,11 +245,16 @@ impl PreVoter {
         }
     }
 
-    /// Opens the connection to a new leader. To do so only when it falls silent takes too long on a link that is full.
+    /// Connects to a new leader, which would take too long on a saturated link once it is silent.
     pub(super) fn meet(&self, id: RaftId) {
         let Some((_, member)) = self.others().into_iter().find(|(other, _)| *other == id) else { return };
         let voter = self.clone();
-        tokio::spawn(async move { timeout(ANSWER_TIME_MAX, voter.ask(id, &member)).await.map(drop) });
+        tokio::spawn(async move {
+            // The second RPC measures the link without the handshake.
+            if matches!(voter.ask(id, &member).await, PreVoteResponse::Leads) {
+                voter.ask(id, &member).await;
+            }
+        });
     }
 
     /// Asks the leader whether it leads, and notes what comes of that.
@@ -280,7 +296,7 @@ impl PreVoter {
         let says = |_: RaftId, answer: PreVoteResponse| {
             Some(!matches!(answer, PreVoteResponse::Gone | PreVoteResponse::Silent))
         };
-        self.has_majority(groups, ANSWER_TIME_MAX, says).await
+        self.has_majority(groups, self.extend(ANSWER_TIME_MAX), says).await
     }
 
     /// Those who say that they would vote for this manager; `None` if it has no majority, or a leader objects.
@@ -299,9 +315,10 @@ impl PreVoter {
             PreVoteResponse::Older => Some(true),
             PreVoteResponse::Would(false) | PreVoteResponse::Gone | PreVoteResponse::Silent => Some(false),
         };
-        let is_backed = self.has_majority(&self.groups(), CANVASS_TIME_MAX, backs).await;
+        let limit = self.extend(CANVASS_TIME_MAX);
+        let is_backed = self.has_majority(&self.groups(), limit, backs).await;
         // What they said before this process stood still does not hold any more.
-        (is_backed && asked.elapsed() <= CANVASS_TIME_MAX).then_some(backers)
+        (is_backed && asked.elapsed() <= limit).then_some(backers)
     }
 
     /// Whether the answers of a majority count, this manager's own included. One for which there is `None` settles that they do not.

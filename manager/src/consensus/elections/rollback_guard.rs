@@ -32,7 +32,7 @@ impl PreVoter {
             let others = self.others();
             let answers = join_all(others.iter().map(|(id, member)| self.ask(*id, member)));
             // Those who don't answer may be gone, and the rest has to go on.
-            let _ = timeout(CANVASS_TIME_MAX, answers).await;
+            let _ = timeout(self.extend(CANVASS_TIME_MAX), answers).await;
         };
         self.memory.inquired.get_or_init(ask).await;
         self.recall().await;

@@ -42,9 +42,7 @@ impl Appending {
     where
         F: Future<Output = AppendResult> + Send + 'static,
     {
-        let Some(last) = request.entries.last().map(|entry| entry.log_id) else {
-            return send(request).await;
-        };
+        let last = request.entries.last().expect("heartbeats are sent directly").log_id;
         let (vote, before) = (request.vote, request.prev_log_id);
         let is_contained = |sending: &Sending| {
             (sending.vote, sending.before) == (vote, before)

@@ -1,7 +1,7 @@
 //! Sending openraft's messages to other managers.
 
 use super::{
-    AddressBook, Contacts, Dial, Member, Promises, RaftId, TypeConfig,
+    AddressBook, Contacts, Dial, Latencies, MEASUREMENT_TIMEOUT, Member, Promises, RaftId, TypeConfig,
     append_stream::{AppendStream, within},
     appending::{AppendResult, Appending},
     commit_notice::CommitNotice,
@@ -12,8 +12,8 @@ use super::{
 use manager_core::cluster::raft_watermark::{EntryId, RaftWatermark};
 use manager_store::raft::Synced;
 use openraft::{
-    LogId,
-    error::{NetworkError, RPCError, RaftError, RemoteError, Unreachable},
+    LogId, RPCTypes, Vote,
+    error::{NetworkError, RPCError, RaftError, RemoteError, Timeout, Unreachable},
     network::{RPCOption, RaftNetwork, RaftNetworkFactory},
     raft::{
         AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
@@ -30,7 +30,7 @@ use std::{
     time::Duration,
 };
 use storage::sabotage::Sabotage;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tonic::{Status, transport::Channel};
 
 /// The largest message between managers, in bytes.
@@ -52,6 +52,8 @@ pub struct Network {
     pub addresses: AddressBook,
     /// When they last answered.
     pub contacts: Contacts,
+    /// Their round-trip times.
+    pub latencies: Latencies,
     /// What they have promised.
     pub promises: Promises,
     /// How far this manager's own log is on its disk.
@@ -72,6 +74,7 @@ impl Network {
             dial: Arc::new(dial),
             addresses,
             contacts: Contacts::default(),
+            latencies: Latencies::default(),
             promises: Promises::default(),
             synced: None,
             open: Arc::default(),
@@ -158,12 +161,14 @@ impl PeerChannel {
         let message = RaftMessage { payload, to: self.target, promises: self.network.promises.told() };
         let client = self.network.client(self.target, &self.member);
         let client = client.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
+        let sent = Instant::now();
         let answer = send(client, message).await.map_err(|status| match status.code() {
             // openraft pauses before it tries such a member again.
             tonic::Code::Unavailable => RPCError::Unreachable(Unreachable::new(&status)),
             _ => RPCError::Network(NetworkError::new(&status)),
         })?;
         self.network.contacts.answered(self.target);
+        self.network.latencies.record(self.target, sent);
         let result: Result<A, E> = rmp_serde::from_slice(&answer.payload)
             .map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
         result.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
@@ -187,18 +192,43 @@ impl PeerChannel {
     }
 }
 
+impl PeerChannel {
+    /// Returns openraft's timeout, extended for this peer's latency.
+    fn timeout(&self, option: &RPCOption) -> Duration {
+        self.network.latencies.extend_for(self.target, option.hard_ttl())
+    }
+
+    fn timed_out<E: std::error::Error>(
+        &self,
+        action: RPCTypes,
+        vote: &Vote<RaftId>,
+        timeout: Duration,
+    ) -> Failure<E> {
+        RPCError::Timeout(Timeout { action, id: vote.leader_id().node_id, target: self.target, timeout })
+    }
+
+    /// Sends an append without entries. After the timeout it continues in the background, to measure a link that has slowed.
+    async fn heartbeat(&self, request: AppendEntriesRequest<TypeConfig>, limit: Duration) -> AppendResult {
+        let vote = request.vote;
+        let mut sending = Box::pin(self.clone().append(request, MEASUREMENT_TIMEOUT));
+        if let Ok(result) = timeout(limit, &mut sending).await {
+            return result;
+        }
+        tokio::spawn(sending);
+        Err(self.timed_out(RPCTypes::AppendEntries, &vote, limit))
+    }
+}
+
 impl RaftNetwork<TypeConfig> for Connection {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<RaftId>, Failure<RaftError<RaftId>>> {
-        let way = self.way.clone();
-        let time_max = if request.entries.is_empty() { option.hard_ttl() } else { ENTRIES_TIME_MAX };
-        let send = move |request| way.append(request, time_max);
+        let (way, limit) = (self.way.clone(), self.way.timeout(&option));
         if self.news.can_wait(&request) {
-            // What goes wrong shows at the next heartbeat.
-            self.news.put_off(request.leader_commit, async move { drop(send(request).await) });
+            // A failure shows at the next heartbeat.
+            self.news.put_off(request.leader_commit, async move { drop(way.append(request, limit).await) });
             return Ok(AppendEntriesResponse::Success);
         }
         if !request.entries.is_empty() {
@@ -206,7 +236,13 @@ impl RaftNetwork<TypeConfig> for Connection {
         }
         let (vote, sent) = (request.vote, Instant::now());
         let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-        let answer = self.appending.send(request, send).await?;
+        let answer = if request.entries.is_empty() {
+            way.heartbeat(request, limit).await?
+        } else {
+            let sending = self.appending.send(request, |request| way.append(request, ENTRIES_TIME_MAX));
+            let outcome = timeout(limit, sending).await;
+            outcome.map_err(|_| self.way.timed_out(RPCTypes::AppendEntries, &vote, limit))??
+        };
         let acknowledged = match &answer {
             AppendEntriesResponse::Success => last,
             AppendEntriesResponse::PartialSuccess(last) => *last,
@@ -242,12 +278,13 @@ impl RaftNetwork<TypeConfig> for Connection {
         request: VoteRequest<RaftId>,
         option: RPCOption,
     ) -> Result<VoteResponse<RaftId>, Failure<RaftError<RaftId>>> {
-        let answer: VoteResponse<RaftId> = self
-            .way
-            .call(&request, |mut client, message| async move {
-                Ok(client.vote(within(option.hard_ttl(), message)).await?.into_inner())
-            })
-            .await?;
+        let limit = self.way.timeout(&option);
+        let voting = self.way.call(&request, |mut client, message| async move {
+            Ok(client.vote(within(limit, message)).await?.into_inner())
+        });
+        let answer: VoteResponse<RaftId> = timeout(limit, voting)
+            .await
+            .map_err(|_| self.way.timed_out(RPCTypes::Vote, &request.vote, limit))??;
         if answer.vote_granted {
             // The end of its log may yet be replaced.
             let promise = RaftWatermark { vote: vote_id(&request.vote), log: EntryId::default() };

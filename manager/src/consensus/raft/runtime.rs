@@ -1,7 +1,7 @@
-//! What openraft runs on: tokio, but its clock ticks with the daemon's pulse ([`next_pulse`]), which wakes a calm one no more
-//! often than it wakes up anyway.
+//! openraft's runtime: tokio, with the daemon's shared ticks ([`next_pulse`]) and with room for slow links in its timeouts.
 
 use super::settings::HEARTBEATS_APART;
+use manager_core::cluster::latency::ROUND_TRIP_MAX;
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime as Tokio};
 use proto::aligned_timer::next_pulse;
 use std::time::Duration;
@@ -43,11 +43,12 @@ impl AsyncRuntime for Runtime {
         Tokio::sleep(duration)
     }
 
+    /// openraft's RPC timeouts are fixed. They become upper bounds here, and `network` enforces them for each peer's latency.
     fn timeout<R, F: Future<Output = R> + OptionalSend>(
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        Tokio::timeout(duration, future)
+        Tokio::timeout(duration.saturating_add(2 * ROUND_TRIP_MAX), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(

@@ -63,7 +63,7 @@ async fn confirm(raft: &Raft) -> Result<(), ProposeError> {
         match raft.ensure_linearizable().await {
             Ok(_) => return Ok(()),
             Err(RaftError::Fatal(fatal)) => return Err(ProposeError::Storage(fatal.to_string())),
-            // openraft waits for a third of a second only.
+            // Each attempt waits only for a third of a second, plus the allowance for latency.
             Err(RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_)))
                 if begun.elapsed() < ANSWER_TIME_MAX =>
             {
