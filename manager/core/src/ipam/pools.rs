@@ -2,12 +2,18 @@
 //!
 //! What networks have, and the addresses by which nodes are reached, is never given out. What hosts reach
 //! directly is left alone as long as there is something else: a container in such a subnet could not reach
-//! that part of its host's surroundings.
+//! that part of its host's surroundings. So is the /16 around each node's address, which is a whole VPC in most clouds.
 
 use crate::{networks::addresses_of, state::State};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use proto::model::{AddressPools, Node, address_pools::IPV6_MASK_LENGTH};
-use std::{net::Ipv4Addr, net::Ipv6Addr, sync::Arc};
+use std::{
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    sync::Arc,
+};
+
+/// The prefix length of a typical VPC. A node has a route only to its own part of it.
+const VPC_PREFIX: u8 = 16;
 
 /// The first free IPv4 subnet of the pools.
 pub(super) fn free_ipv4(state: &State, pools: &AddressPools) -> Option<Ipv4Net> {
@@ -29,7 +35,17 @@ fn first_free(state: &State, pools: impl Iterator<Item = IpNet> + Clone, length:
     let held: Vec<IpNet> = held(state).collect();
     let near: Vec<IpNet> = state.nodes().flat_map(local_subnets).collect();
     let in_pools = |taken: &[IpNet]| pools.iter().find_map(|&pool| first_in(pool, length, taken));
-    in_pools(&[held.as_slice(), &near].concat()).or_else(|| in_pools(&held))
+    let vpcs: Vec<IpNet> = state.nodes().flat_map(|node| vpcs(node)).collect();
+    in_pools(&[held.as_slice(), &near, &vpcs].concat())
+        .or_else(|| in_pools(&[held.as_slice(), &near].concat()))
+        .or_else(|| in_pools(&held))
+}
+
+/// Returns the /16 around each IPv4 address of a node, including the private one of a node behind NAT.
+fn vpcs(node: &Node) -> impl Iterator<Item = IpNet> {
+    let on_host = node.description.iter().flat_map(|description| &description.addresses).copied();
+    let ipv4 = addresses_of(node).chain(on_host).filter(IpAddr::is_ipv4);
+    ipv4.filter_map(|addr| IpNet::new(addr, VPC_PREFIX).ok())
 }
 
 /// What networks have, and where nodes are.

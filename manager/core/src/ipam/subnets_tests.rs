@@ -23,9 +23,15 @@ fn the_ingress_network_has_the_first_subnet_and_others_the_next_free_ones() {
 }
 
 #[test]
-fn a_subnet_in_which_a_node_is_reached_is_left_out() {
+fn the_vpc_of_a_node_is_left_out() {
     let mut harness = TestHarness::new();
     harness.add(node(1).data_path("10.0.1.7"));
+    assert_eq!(new(&harness, network_spec("front")).unwrap().ipv4.subnet.to_string(), "10.1.0.0/24");
+    let behind_nat = harness.add(node(2));
+    let private = "10.1.200.7".parse().unwrap();
+    harness.edit_node(behind_nat, |node| node.description.as_mut().unwrap().addresses = [private].into());
+    assert_eq!(new(&harness, network_spec("front")).unwrap().ipv4.subnet.to_string(), "10.2.0.0/24");
+    harness.edit_cluster(|cluster| cluster.spec.address_pools.ipv4 = vec!["10.0.0.0/16".parse().unwrap()]);
     assert_eq!(new(&harness, network_spec("front")).unwrap().ipv4.subnet.to_string(), "10.0.2.0/24");
     let refused = new(&harness, given("front", "10.0.0.0/15")).unwrap_err().to_string();
     assert!(refused.contains("overlaps with 10.0.0.0/24 of network `ingress`"), "{refused}");
