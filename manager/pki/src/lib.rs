@@ -6,6 +6,7 @@
 //! with `OU = person`, which name them and say nothing of what they may do.
 
 pub mod authority;
+mod bind;
 mod connection_limit;
 mod cross;
 #[cfg(test)]
@@ -27,6 +28,7 @@ pub mod token;
 pub mod transport;
 
 pub use authority::Authority;
+pub use bind::bind;
 pub use connection_limit::{ConnectionLimit, Permit, site};
 pub use handshakes::Handshakes;
 pub use identity::{Identity, NodeIdentity, PersonIdentity, certificate_in_words, validity};
@@ -35,7 +37,9 @@ pub use key_id::{issuer_key_id, key_id};
 pub use listener::{Known, PeerInfo, incoming};
 pub use material::{Credentials, Material};
 pub use token::{ApiToken, JoinToken};
-pub use transport::{CONNECTION_WINDOW, Peer, STREAM_WINDOW, channel, patience, patient_channel};
+pub use transport::{
+    CONNECTION_WINDOW, OwnListener, Peer, STREAM_WINDOW, channel, patience, patient_channel,
+};
 
 #[cfg(test)]
 #[global_allocator]

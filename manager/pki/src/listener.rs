@@ -129,6 +129,8 @@ fn incoming_for(
                 // Cancel safe: a connection that was not yet accepted stays in the kernel's queue.
                 accepted = listener.accept() => match accepted {
                     Ok((stream, addr)) => {
+                        // A dual-stack socket reports IPv4 peers as mapped IPv6 addresses.
+                        let addr = SocketAddr::new(addr.ip().to_canonical(), addr.port());
                         let (handle, ended) = AbortHandle::new_pair();
                         let number = handshakes.begin(site(addr.ip()), handle);
                         let handshake = Abortable::new(house.clone().receive(stream, addr), ended);

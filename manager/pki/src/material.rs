@@ -4,8 +4,9 @@ use crate::{
     identity::{IdentityError, NodeIdentity},
     key_id::{issuer_key_id, key_ids},
     late::LateNodes,
+    transport::OwnListener,
 };
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
     crypto::CryptoProvider,
@@ -92,12 +93,16 @@ struct Loaded {
 #[derive(Clone)]
 pub struct Credentials {
     loaded: Arc<ArcSwap<Loaded>>,
+    own_listener: Arc<ArcSwapOption<OwnListener>>,
 }
 
 impl Credentials {
     /// Takes up a node's certificate.
     pub fn new(material: Material) -> Result<Self, MaterialError> {
-        Ok(Self { loaded: Arc::new(ArcSwap::from_pointee(Loaded::new(material)?)) })
+        Ok(Self {
+            loaded: Arc::new(ArcSwap::from_pointee(Loaded::new(material)?)),
+            own_listener: Arc::default(),
+        })
     }
 
     /// Replaces the certificate with a renewed one.
@@ -119,6 +124,15 @@ impl Credentials {
     /// The certificate, key and roots in use.
     pub fn material(&self) -> Material {
         self.loaded.load().material.clone()
+    }
+
+    /// Makes this node's connections to itself local.
+    pub fn set_own_listener(&self, listener: OwnListener) {
+        self.own_listener.store(Some(Arc::new(listener)));
+    }
+
+    pub(crate) fn own_listener(&self) -> Option<Arc<OwnListener>> {
+        self.own_listener.load_full()
     }
 
     pub(crate) fn client(&self) -> Arc<ClientConfig> {

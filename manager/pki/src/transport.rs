@@ -57,6 +57,15 @@ pub enum Peer {
     AnyManager,
 }
 
+/// The node's own cluster port. Behind NAT without hairpinning, a node cannot connect to its public address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OwnListener {
+    /// The address on this host.
+    pub local: SocketAddr,
+    /// The advertised `HOST:PORT`, if no interface of this host has it.
+    pub translated: Option<String>,
+}
+
 /// How the other end is checked.
 enum Trust {
     /// By this node's credentials, which it shows as well.
@@ -66,6 +75,16 @@ enum Trust {
 }
 
 impl Trust {
+    /// Returns the address to connect to: the local one if the peer is this node.
+    fn destination(&self, addr: &str, peer: Peer) -> String {
+        let Trust::Mutual(credentials) = self else { return addr.to_owned() };
+        let is_own = |own: &Arc<OwnListener>| match peer {
+            Peer::Node(node) => node == credentials.identity().node,
+            Peer::AnyManager => own.translated.as_deref() == Some(addr),
+        };
+        credentials.own_listener().filter(is_own).map_or_else(|| addr.to_owned(), |own| own.local.to_string())
+    }
+
     fn config(&self) -> Arc<ClientConfig> {
         match self {
             Trust::Mutual(credentials) => credentials.client(),
@@ -219,7 +238,7 @@ fn dial(addr: &str, peer: Peer, trust: Trust, period: Duration) -> Result<Channe
     let addr = addr.to_owned();
     let (silence, answer) = patience(period);
     let connect = tower::service_fn(move |_: Uri| {
-        let (addr, name, trust) = (addr.clone(), name.clone(), trust.clone());
+        let (addr, name, trust) = (trust.destination(&addr, peer), name.clone(), trust.clone());
         async move {
             let connected =
                 tokio::time::timeout(CONNECT_TIME_MAX, connect(&addr, name, trust.config())).await;
@@ -255,12 +274,19 @@ fn silent() -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, format!("connection timed out after {CONNECT_TIME_MAX:?}"))
 }
 
+/// Resolves `HOST:PORT`, IPv4 first. A worker's data path takes the family of its connection, and clusters prefer IPv4.
+pub async fn resolve(addr: &str) -> io::Result<Vec<SocketAddr>> {
+    let mut addrs: Vec<SocketAddr> = tokio::net::lookup_host(addr).await?.collect();
+    addrs.sort_by_key(SocketAddr::is_ipv6);
+    Ok(addrs)
+}
+
 pub(crate) async fn connect(
     addr: &str,
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let stream = TcpStream::connect(addr).await?;
+    let stream = TcpStream::connect(resolve(addr).await?.as_slice()).await?;
     stream.set_nodelay(true)?;
     TlsConnector::from(config).connect(name, stream).await.map_err(|error| match error.get_ref() {
         Some(cause) if matches!(cause.downcast_ref(), Some(rustls::Error::InvalidMessage(_))) => {

@@ -17,10 +17,7 @@ use std::{
     sync::Arc,
     time::{Duration, SystemTime},
 };
-use tokio::{
-    net::TcpListener,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 use tonic::{Code, Request, Response, Status, service::Routes, transport::Server};
 use tracing::{debug, warn};
 use worker_images::Reference;
@@ -48,7 +45,7 @@ impl Distribution {
     /// Serves `routes` on a worker's cluster port. Dropping the future frees the port, but open connections stay.
     pub(crate) async fn serve(addr: &str, credentials: &Credentials, routes: Routes) {
         loop {
-            match TcpListener::bind(addr).await {
+            match pki::bind(addr).await {
                 Ok(listener) => {
                     let mut server = Server::builder()
                         .http2_keepalive_interval(Some(KEEPALIVE))

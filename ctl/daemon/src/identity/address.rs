@@ -1,7 +1,9 @@
 //! Listen and advertise addresses of a node.
 
+use super::Membership;
 use crate::config::DEFAULT_PORT;
 use nix::{ifaddrs::getifaddrs, net::if_::InterfaceFlags};
+use pki::{Credentials, OwnListener};
 use proto::model::Problems;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
@@ -88,9 +90,10 @@ fn advertise_addr(
     }
     let own = own_addresses()?.into_iter().filter(|(_, addr)| !addr.is_loopback());
     let mut own: Vec<IpAddr> = own.map(|(_, addr)| addr).collect();
-    // A machine with both families is reached by the first; people who want the other say so.
-    if own.iter().any(IpAddr::is_ipv4) {
-        own.retain(IpAddr::is_ipv4);
+    // All nodes need the same family. A new cluster prefers IPv4.
+    let is_preferred = |addr: &IpAddr| addr.is_ipv4() == toward.is_none_or(|manager| manager.is_ipv4());
+    if own.iter().any(is_preferred) {
+        own.retain(is_preferred);
     }
     match own.as_slice() {
         [] => Err(AddressError::None),
@@ -156,6 +159,19 @@ fn own_addresses() -> Result<Vec<(String, IpAddr)>, AddressError> {
 /// Whether the machine has an address. If it does not tell, it is taken to have it.
 pub fn is_own(addr: SocketAddr) -> bool {
     own_addresses().map_or(true, |own| own.iter().any(|(_, ip)| *ip == addr.ip()))
+}
+
+impl Membership {
+    /// Makes connections with these credentials reach this node's own listener without leaving the host.
+    pub(crate) fn dial_self_locally(&self, credentials: &Credentials) {
+        let Ok(mut local) = self.listen_addr.parse::<SocketAddr>() else { return };
+        if local.ip().is_unspecified() {
+            local.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        let is_translated = self.advertise_addr.parse().is_ok_and(|addr| !is_own(addr));
+        let translated = is_translated.then(|| self.advertise_addr.clone());
+        credentials.set_own_listener(OwnListener { local, translated });
+    }
 }
 
 /// Link-local addresses mean something only together with an interface.

@@ -33,7 +33,9 @@ impl Node {
         let remote = remote.unwrap_or_default();
         let advertise = self.config.advertised(&request.advertise_addr);
         let given = [request.listen_addr.as_str(), advertise, &request.data_path_addr];
-        let toward = remote.parse().ok();
+        // A name that does not resolve fails at the connection, with a better error.
+        let resolved = pki::transport::resolve(&remote).await.unwrap_or_default();
+        let toward = resolved.into_iter().find(|addr| address::source_toward(*addr).is_some());
         let addresses = address::read(given, toward, &mut problems);
         let Addresses { listen, advertise, data_path } = finish(addresses, problems)?;
         let application = Application {

@@ -36,7 +36,7 @@ pub(crate) async fn be_found(managers: &Managers, credentials: &Credentials) {
         // Who is known is called anyway, and may have refused this node.
         !managers.addrs().contains(&addr) && takes_in(&addr, credentials).await
     };
-    let found = async { first_to_take_in(TcpListener::bind(&membership.listen_addr).await?, ask).await };
+    let found = async { first_to_take_in(pki::bind(&membership.listen_addr).await?, ask).await };
     match found.await {
         Ok(manager) => {
             info!(%manager, "contacted by a previously unknown manager");
@@ -65,7 +65,7 @@ async fn first_to_take_in<Asked: Future<Output = bool>>(
             // Cancel safe: who was not accepted yet stays in the kernel's queue.
             accepted = listener.accept() => {
                 let (stream, from) = accepted?;
-                if let Some(seat) = crowd.enter(from.ip()) {
+                if let Some(seat) = crowd.enter(from.ip().to_canonical()) {
                     let addr = SocketAddr::new(from.ip().to_canonical(), port).to_string();
                     callers.push(hear(stream, seat, addr.clone(), ask(addr)));
                 }

@@ -369,6 +369,7 @@ impl Node {
         credentials: &Credentials,
         listener: TcpListener,
     ) -> Result<Arc<Manager>, NodeError> {
+        membership.dial_self_locally(credentials);
         Ok(Arc::new(Manager::start(self.manager_config(membership, credentials), listener).await?))
     }
 
@@ -416,6 +417,7 @@ impl Node {
         credentials: Credentials,
     ) -> Result<Parts, NodeError> {
         let engine_id = self.engine_id_file.read()?.unwrap_or(membership.node);
+        membership.dial_self_locally(&credentials);
         let managers = Managers::new(
             membership,
             credentials.clone(),
@@ -446,7 +448,7 @@ fn finish<T>(value: Option<T>, problems: Problems) -> Result<T, Problems> {
 }
 
 async fn listen(addr: &str) -> Result<TcpListener, NodeError> {
-    TcpListener::bind(addr).await.map_err(|error| NodeError::Listen {
+    pki::bind(addr).await.map_err(|error| NodeError::Listen {
         addr: addr.to_owned(),
         reason: match error.kind() {
             io::ErrorKind::AddrInUse => {
