@@ -61,6 +61,7 @@ pub async fn record_heartbeat(store: &Store, id: NodeId, heartbeat: Heartbeat) -
         disk: heartbeat.disk.map(Into::into),
         volume_plugins: heartbeat.volume_plugins.map(|plugins| plugins.names.into_iter().collect()),
         generic: heartbeat.generic.map(GenericResources::try_from).transpose().map_err(malformed)?,
+        feature_level: heartbeat.feature_level,
     };
     told.check()?;
     change(store, id, |_, node| (told.noted(node), None)).await
@@ -72,6 +73,7 @@ struct NodeReport {
     disk: Option<DiskCondition>,
     volume_plugins: Option<BTreeSet<String>>,
     generic: Option<GenericResources>,
+    feature_level: u32,
 }
 
 fn malformed(error: WireError) -> Status {
@@ -95,6 +97,7 @@ impl NodeReport {
             if self.certificate_issuer.len() <= ISSUER_CHARS_MAX {
                 said.certificate_issuer.clone_from(&self.certificate_issuer);
             }
+            said.feature_level = said.feature_level.max(self.feature_level);
             if let Some(disk) = &self.disk {
                 said.disk.clone_from(disk);
             }
@@ -149,7 +152,10 @@ fn checked(caller: &Caller, register: Register) -> Result<Said, Status> {
     if let Some(addr) = &advertise_addr {
         pki::transport::check_addr(addr).map_err(|error| Status::invalid_argument(error.to_string()))?;
     }
-    Ok(Said { description, addr: caller.addr, advertise_addr })
+    // A manager behind NAT connects to itself over loopback.
+    let advertised = advertise_addr.as_ref().and_then(|addr| addr.parse::<std::net::SocketAddr>().ok());
+    let addr = caller.addr.map(|addr| advertised.filter(|_| addr.is_loopback()).map_or(addr, |it| it.ip()));
+    Ok(Said { description, addr, advertise_addr })
 }
 
 /// The node as it is once it has registered. Its plugins may hang, so that only heartbeats tell of them: until then they are
@@ -248,6 +254,7 @@ mod tests {
             disk: None,
             volume_plugins: names.map(|names| names.split(' ').map(str::to_owned).collect()),
             generic: None,
+            feature_level: 0,
         };
         let known = told(Some("array")).noted(&node(1).build());
         assert_eq!(plugins(&known), ["array".to_owned()].into());
@@ -259,6 +266,7 @@ mod tests {
     fn devices_that_come_and_go_are_told_by_heartbeats() {
         let generic = |texts: &[&str]| parse_generic_resources(texts.iter().copied()).unwrap();
         let told = |generic| NodeReport {
+            feature_level: 0,
             certificate_issuer: String::new(),
             disk: None,
             volume_plugins: None,

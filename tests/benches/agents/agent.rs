@@ -144,8 +144,7 @@ impl SimulatedNode {
                     certificate_issuer: self.credentials.issuer(),
                     disk: Some((&DiskCondition::default()).into()),
                     volume_plugins: Some(PluginNames::default()),
-                    generic: None,
-                    certificate: None,
+                    ..Default::default()
                 })),
                 () = sleep_until(self.next_at()) => self.go_on(line)?,
             }

@@ -56,6 +56,11 @@ pub trait Connector: Send + Sync + 'static {
         String::new()
     }
 
+    /// Returns the feature level to advertise, which is lower than the binary's until an upgrade is finalized.
+    fn feature_level(&self) -> u32 {
+        proto::model::cluster::FEATURE_LEVEL
+    }
+
     /// Returns the validity period of this node's certificate, if it has one.
     fn certificate_validity(&self) -> Option<CertificateValidity> {
         None

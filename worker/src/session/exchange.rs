@@ -231,7 +231,9 @@ impl Exchange {
         let volume_plugins = names.map(|names| PluginNames { names: names.into_iter().collect() });
         let generic = Some((&*self.generic.borrow()).into());
         let certificate = self.connector.certificate_validity();
-        let heartbeat = Heartbeat { certificate_issuer, disk, volume_plugins, generic, certificate };
+        let feature_level = self.connector.feature_level();
+        let heartbeat =
+            Heartbeat { certificate_issuer, disk, volume_plugins, generic, certificate, feature_level };
         self.send(agent_message::Kind::Heartbeat(heartbeat));
     }
 

@@ -264,6 +264,7 @@ impl Sessions {
         let (outbound, to_send) = mpsc::channel(OUTBOUND_MAX);
         let description = NodeDescription {
             certificate_issuer: self.connector.certificate_issuer(),
+            feature_level: self.connector.feature_level(),
             disk: self.disk.borrow().clone(),
             generic: self.generic.borrow().clone(),
             ..self.description.clone()

@@ -7,6 +7,7 @@ pub(crate) mod engine_id;
 pub(crate) mod enrol;
 pub(crate) mod sealed_pem;
 mod tunnel_key;
+pub(crate) mod upgrade_hold;
 
 use address_change::Given;
 use cluster_generation::ClusterGeneration;

@@ -5,7 +5,7 @@ pub(crate) mod dial_order;
 
 use crate::{
     config::DEFAULT_PORT,
-    identity::{IdentityStore, Membership},
+    identity::{IdentityStore, Membership, upgrade_hold::UpgradeHold},
 };
 use contact_failures::ContactFailures;
 use dial_order::{DialOrders, Purpose};
@@ -54,6 +54,7 @@ pub struct Managers {
 struct Inner {
     credentials: Credentials,
     store: IdentityStore,
+    hold: UpgradeHold,
     membership: Mutex<Membership>,
     /// Where managers may be besides.
     further: Vec<String>,
@@ -83,6 +84,7 @@ impl Managers {
     ) -> Self {
         let inner = Inner {
             credentials,
+            hold: UpgradeHold::read(&store),
             store,
             membership: Mutex::new(membership),
             further,
@@ -353,6 +355,10 @@ impl Connector for Managers {
 
     fn certificate_issuer(&self) -> String {
         self.inner.credentials.issuer()
+    }
+
+    fn feature_level(&self) -> u32 {
+        self.inner.hold.level(&self.inner.store)
     }
 
     fn certificate_validity(&self) -> Option<CertificateValidity> {
