@@ -1,6 +1,10 @@
 //! The state of data path encryption, and the `Encryption` check.
 
-use crate::problem::{Check, Harm, Object};
+use crate::{
+    Observed,
+    checks::data_path,
+    problem::{Check, Harm, Object},
+};
 use proto::{
     legacy_errors::encryption_obstacles,
     wire::{EncryptionStage, EncryptionStatus},
@@ -41,9 +45,11 @@ pub fn tunnel(status: &EncryptionStatus) -> String {
     format!("WireGuard on UDP port {}{mtu}", status.port)
 }
 
-/// Checks that no node delays a switch or a key rotation.
-pub(crate) fn check(status: &EncryptionStatus) -> Check {
+/// Checks that no node delays a switch or a key rotation, and that the tunnels carry traffic.
+pub(crate) fn check(observed: &Observed) -> Option<Check> {
+    let status = observed.encryption.as_ref()?;
     let object = Object::cluster("WireGuard", "nodes");
     let problems = obstacles(status).map(|line| object.problem(Harm::Risk, line.to_owned(), "shoal info"));
-    Check::new(summary(status), problems.collect())
+    let tunnels = if observed.is_encrypted() { data_path::problems(observed) } else { Vec::new() };
+    Some(Check::new(summary(status), problems.chain(tunnels).collect()))
 }

@@ -19,6 +19,7 @@ mod text;
 pub mod wording;
 
 pub use checks::backups::{BackupProblem, backup_problem};
+pub use checks::data_path::data_path_faults;
 pub use observe::observe;
 pub use observed::{Observed, service_name, stack_of};
 pub use status::{HealthCheck, Status};

@@ -1,9 +1,9 @@
 //! The input of the health rules.
 
 use proto::{
-    model::{alert::DEFAULT_THRESHOLDS, stack::STACK_LABEL},
+    model::{alert::DEFAULT_THRESHOLDS, cluster::FEATURE_LEVEL, stack::STACK_LABEL},
     wire::{
-        AlertChannel, AlertThresholds, CertificateValidity, EncryptionStatus, HealthSignals,
+        AlertChannel, AlertThresholds, CertificateValidity, EncryptionStage, EncryptionStatus, HealthSignals,
         ListClusterImagesResponse, ListRoutesResponse, ListVolumeBackupsResponse, Node, NodeState, Release,
         Service, Task, TaskState, release, service_spec::Mode,
     },
@@ -42,6 +42,10 @@ pub struct Observed {
 impl Observed {
     pub(crate) fn thresholds(&self) -> AlertThresholds {
         self.signals.thresholds.unwrap_or(DEFAULT_THRESHOLDS)
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.encryption.as_ref().is_some_and(|it| it.stage() == EncryptionStage::On)
     }
 
     /// Returns the services that are not being removed.
@@ -84,6 +88,12 @@ pub fn stack_of(service: &Service) -> &str {
 
 pub(crate) fn is_global(service: &Service) -> bool {
     service.spec.as_ref().is_some_and(|spec| matches!(spec.mode, Some(Mode::Global(_))))
+}
+
+/// Returns whether a node runs this version, but advertises an earlier feature level because its upgrade is not final.
+pub(crate) fn is_held(node: &Node) -> bool {
+    let description = node.description.as_ref();
+    description.is_some_and(|it| it.version == env!("CARGO_PKG_VERSION") && it.feature_level < FEATURE_LEVEL)
 }
 
 pub(crate) fn is_ready(node: &Node) -> bool {

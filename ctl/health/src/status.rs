@@ -65,7 +65,7 @@ impl Status {
             backups: backups::check(&observed.backups, &observed.nodes, &lost),
             images: images::check(&observed.images, &lost),
             routes: routes::check(observed, &lost),
-            encryption: observed.encryption.as_ref().map(encryption::check),
+            encryption: encryption::check(observed),
             alerts: channels::check(&observed.channels),
             volumes: backups::volumes(&observed.backups),
             notices: notices::of(observed, now_ms),

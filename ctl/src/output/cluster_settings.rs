@@ -54,6 +54,9 @@ pub fn lines(settings: &ClusterSpec) -> Vec<String> {
     lines.extend(authorities.map(|authority| format!("External CA: {}", authority.url)));
     lines.extend(settings.edge.iter().flat_map(edge_lines));
     lines.extend(settings.data_path.map(|_| format!("Data Path Port: {}", data_path_port(settings))));
+    lines.extend(
+        settings.data_path.filter(|it| it.mtu() != 0).map(|it| format!("Data Path MTU: {}", it.mtu())),
+    );
     lines
 }
 

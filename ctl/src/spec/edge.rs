@@ -81,10 +81,12 @@ fn apply_acme(args: &EdgeSettings, acme: &mut AcmeSpec) {
     }
 }
 
-/// Applies `--encrypt` and `--wireguard-port`.
+/// Applies `--encrypt`, `--wireguard-port` and `--data-path-mtu`.
 pub fn apply_encryption(args: &EncryptionSettings, spec: &mut Option<DataPathSpec>, problems: &mut Problems) {
     let port = given(problems, "--wireguard-port", &args.wireguard_port, number::count);
+    let mtu = given(problems, "--data-path-mtu", &args.data_path_mtu, number::count);
     edit(spec, |data_path| {
+        data_path.mtu = mtu.or(data_path.mtu);
         data_path.encrypted = args.encrypt.unwrap_or(data_path.encrypted);
         data_path.wireguard_port = port.unwrap_or(data_path.wireguard_port);
     });

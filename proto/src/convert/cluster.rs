@@ -82,6 +82,9 @@ impl wire::ClusterSpec {
         self.build_constraints = self.build_constraints.or(present.build_constraints);
         self.edge = self.edge.or(present.edge);
         self.data_path = self.data_path.or(present.data_path);
+        if let Some(data_path) = &mut self.data_path {
+            data_path.mtu = data_path.mtu.or(present.data_path.and_then(|it| it.mtu));
+        }
         self.log_retention = self.log_retention.or(present.log_retention);
         self.try_into()
     }

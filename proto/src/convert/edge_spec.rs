@@ -236,6 +236,9 @@ mod tests {
         fn an_update_that_omits_the_settings_keeps_them(edge in testing::edge_spec(), data_path in testing::data_path_spec()) {
             let present = ClusterSpec { edge, data_path, ..ClusterSpec::default() };
             prop_assert_eq!(wire::ClusterSpec::default().read_over(&present), Ok(present.clone()));
+            let mut from_older_client = wire::ClusterSpec::from(&present);
+            from_older_client.data_path.as_mut().unwrap().mtu = None;
+            prop_assert_eq!(from_older_client.read_over(&present), Ok(present.clone()));
             let defaults = wire::ClusterSpec::from(&ClusterSpec::default());
             prop_assert_eq!(defaults.read_over(&present), Ok(ClusterSpec::default()));
         }

@@ -31,7 +31,7 @@ use std::{
 /// | 10 | build constraints |
 /// | 11 | fixed IPv4 addresses of services, task addresses outside a network's IP range |
 /// | 12 | routes, certificates and the edge service, request-based autoscaling and rollouts, the data path port and encryption |
-/// | 13 | reasons in the status of tasks and rollouts, volume records |
+/// | 13 | reasons in the status of tasks and rollouts, volume records, the path MTU |
 pub const FEATURE_LEVEL: u32 = 13;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
@@ -63,6 +63,9 @@ pub const VOLUMES_LEVEL: u32 = 13;
 
 /// First level with releases.
 pub const RELEASES_LEVEL: u32 = 13;
+
+/// First level with [`DataPathSpec::mtu`].
+pub const PATH_MTU_LEVEL: u32 = 13;
 
 pub use unreleased_levels::*;
 

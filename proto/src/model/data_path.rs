@@ -21,6 +21,11 @@ pub const TUNNEL_BASE: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 0);
 /// The highest host index in that subnet.
 pub const TUNNEL_INDEX_MAX: u32 = 0x00ff_fffe;
 
+/// Returns the smallest path MTU that leaves containers 1280 bytes. VXLAN takes 50, WireGuard 60, and IPv6 20 more.
+pub const fn path_mtu_min(is_encrypted: bool, is_ipv6: bool) -> u16 {
+    1330 + if is_encrypted { 60 } else { 0 } + if is_ipv6 { 20 } else { 0 }
+}
+
 /// The cluster's data path settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataPathSpec {
@@ -32,6 +37,9 @@ pub struct DataPathSpec {
     pub wireguard_port: Option<u16>,
     /// Raised to replace all nodes' keys.
     pub key_epoch: u64,
+    /// The largest IP packet between nodes, in bytes; `None` leaves it to each node's interface.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mtu: Option<u16>,
 }
 
 /// The state of encryption, while it is on or being turned on.
@@ -91,6 +99,9 @@ pub struct DataPath {
     pub port: u16,
     /// The WireGuard configuration; `None` while encryption is off.
     pub encryption: Option<TunnelConfig>,
+    /// The cluster's [`DataPathSpec::mtu`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path_mtu: Option<u16>,
 }
 
 /// The WireGuard configuration of one node.
@@ -158,7 +169,7 @@ impl fmt::Display for TunnelKey {
 
 impl Default for DataPathSpec {
     fn default() -> Self {
-        Self { port: DATA_PATH_PORT, encrypted: false, wireguard_port: None, key_epoch: 0 }
+        Self { port: DATA_PATH_PORT, encrypted: false, wireguard_port: None, key_epoch: 0, mtu: None }
     }
 }
 
@@ -171,6 +182,6 @@ impl DataPathSpec {
 
 impl Default for DataPath {
     fn default() -> Self {
-        Self { port: DATA_PATH_PORT, encryption: None }
+        Self { port: DATA_PATH_PORT, encryption: None, path_mtu: None }
     }
 }

@@ -10,12 +10,13 @@ use std::net::IpAddr;
 
 /// Generates valid settings.
 pub fn data_path_spec() -> impl Strategy<Value = DataPathSpec> {
-    (port(), any::<bool>(), option::of(port()), any::<u64>()).prop_map(
-        |(port, encrypted, wireguard_port, key_epoch)| DataPathSpec {
+    (port(), any::<bool>(), option::of(port()), any::<u64>(), option::of(1410..=9001u16)).prop_map(
+        |(port, encrypted, wireguard_port, key_epoch, mtu)| DataPathSpec {
             port,
             encrypted,
             wireguard_port,
             key_epoch,
+            mtu,
         },
     )
 }
@@ -31,7 +32,8 @@ pub fn data_path() -> impl Strategy<Value = DataPath> {
     });
     let config = (stage(), port(), option::of(mtu()), any::<u64>(), peers)
         .prop_map(|(stage, port, mtu, key_epoch, peers)| TunnelConfig { stage, port, mtu, key_epoch, peers });
-    (port(), option::weighted(0.8, config)).prop_map(|(port, encryption)| DataPath { port, encryption })
+    (port(), option::weighted(0.8, config), option::of(mtu()))
+        .prop_map(|(port, encryption, path_mtu)| DataPath { port, encryption, path_mtu })
 }
 
 /// Generates a registered device.

@@ -1,9 +1,10 @@
-//! Serves the leader's queries for volumes, host paths, counters, health signals and load history.
+//! Serves the leader's queries for volumes, host paths, counters, health signals, probes and load history.
 
 use super::{Containers, refusal, volume};
 use crate::{
     blocking::blocking,
     executor::Node,
+    load::{path_check, probe_signals},
     storage::{host_paths, probe_threads::ProbeThreads, volumes::NamedVolume},
 };
 use futures::future::join_all;
@@ -60,6 +61,12 @@ impl Containers {
         }
         if query.signals {
             result.signals = Some(self.0.monitor.signals().await);
+        }
+        if let Some(path) = &query.path {
+            let check =
+                path_check(path).ok_or_else(|| refusal("the data path query is malformed".to_owned()))?;
+            let outcomes = self.0.node.network.overlays().check_path(&check).await;
+            result.path = Some(probe_signals(&outcomes.map_err(|error| refusal(full_chain(&error)))?));
         }
         if let Some(request) = query.load {
             let history = self.0.monitor.clone().history(request).await;

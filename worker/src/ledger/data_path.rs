@@ -44,8 +44,7 @@ impl Ledger {
         let changed = after.iter().filter(|&(node, peer)| before.get(node) != Some(peer));
         let encryption =
             wanted.encryption.as_ref().map(|tunnel| TunnelConfig { peers: BTreeMap::new(), ..*tunnel });
-        let mut ops =
-            vec![Op::put(DATA_PATH, SETTINGS_KEY, encode(&DataPath { port: wanted.port, encryption }))];
+        let mut ops = vec![Op::put(DATA_PATH, SETTINGS_KEY, encode(&DataPath { encryption, ..*wanted }))];
         ops.extend(removed.map(|node| Op::remove(DATA_PATH, node.to_string())));
         ops.extend(changed.map(|(node, peer)| Op::put(DATA_PATH, node.to_string(), encode(peer))));
         self.has_latest_format.store(true, Ordering::Relaxed);
@@ -90,7 +89,7 @@ mod tests {
         let format = || disk.get(FORMAT, FORMAT_KEY).unwrap().unwrap();
         open(&disk).put_data_path(&default, &default).unwrap();
         assert_eq!(format(), 1u32.to_be_bytes());
-        open(&disk).put_data_path(&default, &DataPath { port: 7789, encryption: None }).unwrap();
+        open(&disk).put_data_path(&default, &DataPath { port: 7789, ..DataPath::default() }).unwrap();
         let (ledger, task) = (open(&disk), testing::sample(testing::task()));
         ledger.make_own(task.id, OwnTask::default());
         ledger.apply(&[LedgerChange::Put(Box::new(task))]).unwrap();

@@ -1,8 +1,10 @@
 //! Samples the node's load, probes its peers, and serves the history and the health signals.
 
 mod files;
+mod probes;
 
 pub use files::load_history_dir;
+pub(crate) use probes::{path_check, probe_signals};
 
 use crate::{blocking::blocking, clock::Clock, executor::Node, storage::disks::read_disk};
 use files::HistoryFiles;
@@ -12,6 +14,7 @@ use proto::{
     wire::{LoadHistory, LoadHistoryRequest, NodeSignals},
 };
 use std::{
+    collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -29,7 +32,7 @@ use worker_core::{
         query::{Query, TooManyPoints},
         record::{Record, Usage},
     },
-    overlay::probes::Reachability,
+    overlay::probes::{Outcome, Reachability},
 };
 
 const PROBE_PERIOD: Duration = Duration::from_secs(5);
@@ -64,7 +67,7 @@ pub(crate) struct Monitor {
 struct Recent {
     tasks: TaskHistory,
     sustained: Option<Utilization>,
-    unreachable: Vec<NodeId>,
+    path_faults: BTreeMap<NodeId, Outcome>,
 }
 
 struct History {
@@ -116,8 +119,8 @@ impl Monitor {
         let (mut reachability, mut rounds) = (Reachability::default(), ticks(PROBE_PERIOD));
         loop {
             rounds.tick().await;
-            self.node.network.overlays().probe_peers(&mut reachability).await;
-            self.recent().unreachable = reachability.unreachable();
+            self.node.network.probe_peers(&mut reachability).await;
+            self.recent().path_faults = reachability.faults();
         }
     }
 
@@ -136,7 +139,7 @@ impl Monitor {
             cpu_percent: recent.sustained.map(|it| it.cpu_percent),
             routes,
             failures: recent.tasks.failures(self.clock.now().elapsed),
-            unreachable_node_ids: recent.unreachable.iter().map(ToString::to_string).collect(),
+            ..probe_signals(&recent.path_faults)
         }
     }
 

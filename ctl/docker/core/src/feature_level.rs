@@ -12,6 +12,7 @@ use proto::{
 };
 
 const ACCESS_LOG: &str = "--route access-log";
+const PATH_MTU: &str = "--data-path-mtu";
 const BIND_ANYWHERE: &str = "--mount bind-anywhere";
 /// The option that a stack may use at any level: the deployment then ignores it with a warning.
 pub const KERNEL_OPTIONS: &str = "KernelOptions";
@@ -43,7 +44,7 @@ pub fn of_network(spec: &NetworkSpec) -> Vec<&'static str> {
     used([("--opt encrypted", spec.encrypted)])
 }
 
-/// Returns the cluster settings that need level 12.
+/// Returns the cluster settings that need level 12 or 13.
 pub fn of_cluster(spec: &ClusterSpec) -> Vec<&'static str> {
     let data_path = spec.data_path.unwrap_or_default();
     let edge = spec.edge.clone().unwrap_or_default();
@@ -51,6 +52,7 @@ pub fn of_cluster(spec: &ClusterSpec) -> Vec<&'static str> {
     used([
         ("--encrypt", data_path.encrypted),
         ("--data-path-port", ![0, u32::from(DATA_PATH_PORT)].contains(&data_path.port)),
+        (PATH_MTU, data_path.mtu() != 0),
         ("--wireguard-port", data_path.wireguard_port != 0),
         ("--rotate-wireguard-keys", data_path.key_epoch != 0),
         ("--edge-constraint", !edge.constraints.is_empty()),
@@ -75,7 +77,8 @@ pub fn of_cluster(spec: &ClusterSpec) -> Vec<&'static str> {
 pub fn check(options: &[&str], feature_level: u32) -> Result<(), Problems> {
     let mut problems = Problems::default();
     for option in options {
-        let needed = if [ACCESS_LOG, BIND_ANYWHERE, KERNEL_OPTIONS, TOKEN_EXPIRY, STACK_TTL].contains(option)
+        let needed = if [ACCESS_LOG, BIND_ANYWHERE, KERNEL_OPTIONS, PATH_MTU, TOKEN_EXPIRY, STACK_TTL]
+            .contains(option)
         {
             VOLUMES_LEVEL
         } else {

@@ -209,6 +209,7 @@ const OTHER_SPECS: Names = &[
     ("default_addr_pools", "DefaultAddrPool"),
     ("default_addr_pool_mask_length", "SubnetSize"),
     ("data_path.port", "DataPathPort"),
+    ("data_path.mtu", "DataPath.MTU"),
     ("data_path.wireguard_port", "DataPath.WireGuardPort"),
     ("edge.constraints", "Edge.Constraints"),
     ("edge.shared_hosts", "Edge.SharedHosts"),

@@ -4,6 +4,7 @@ pub(crate) mod backups;
 pub(crate) mod certificates;
 pub(crate) mod channels;
 pub(crate) mod crashes;
+pub(crate) mod data_path;
 pub(crate) mod images;
 pub(crate) mod nodes;
 pub(crate) mod responses;

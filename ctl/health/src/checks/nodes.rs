@@ -2,9 +2,10 @@
 
 use crate::{
     Observed,
-    observed::is_ready,
+    checks::data_path,
+    observed::{is_held, is_ready},
     problem::{Check, Harm, Object, Problem},
-    wording::{some_of, with_cause},
+    wording::with_cause,
 };
 use docker_core::{
     node::{hostname, pressure},
@@ -13,9 +14,8 @@ use docker_core::{
 use proto::{
     byte_size::docker_decimal,
     shell::quote_if_needed,
-    wire::{Availability, EncryptionStage, Node, NodeState},
+    wire::{Availability, Node, NodeState},
 };
-use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) fn quorum(nodes: &[Node]) -> Check {
     let managers: Vec<_> = nodes.iter().filter_map(|node| Some((node, node.manager.as_ref()?))).collect();
@@ -46,7 +46,8 @@ pub(crate) fn quorum(nodes: &[Node]) -> Check {
 
 pub(crate) fn check(observed: &Observed, now_ms: i64) -> Check {
     let nodes = &observed.nodes;
-    let mut problems = partitions(observed);
+    // With encryption, its own check has these.
+    let mut problems = if observed.is_encrypted() { Vec::new() } else { data_path::problems(observed) };
     for node in nodes {
         problems.extend(if is_ready(node) { resources(observed, node) } else { vec![lost(node, now_ms)] });
     }
@@ -60,6 +61,9 @@ pub(crate) fn check(observed: &Observed, now_ms: i64) -> Check {
             0 => {}
             count => summary += &format!(", {count} {word}"),
         }
+    }
+    if nodes.iter().any(is_held) {
+        summary += "; the upgrade awaits 'shoal swarm upgrade --finalize'";
     }
     // One slow response is no problem. A node that stays silent goes down.
     if !observed.signals.silent_node_ids.is_empty() {
@@ -109,38 +113,4 @@ fn resources(observed: &Observed, node: &Node) -> Vec<Problem> {
     let object = Object { kind: "resources", ..Object::node(node) };
     let command = format!("shoal stats --since 24h --node {}", quote_if_needed(hostname(node)));
     found.into_iter().map(|(harm, reason)| object.problem(harm, reason, &command)).collect()
-}
-
-/// Reports each broken link between ready nodes once, at the end that has more of them.
-fn partitions(observed: &Observed) -> Vec<Problem> {
-    let ready: BTreeMap<&str, &Node> =
-        observed.nodes.iter().filter(|node| is_ready(node)).map(|node| (node.id.as_str(), node)).collect();
-    let mut links = Vec::new();
-    for (from, signals) in &observed.signals.nodes {
-        links.extend(signals.unreachable_node_ids.iter().map(|to| (from.as_str(), to.as_str())));
-    }
-    links.retain(|(from, to)| ready.contains_key(from) && ready.contains_key(to));
-    // The failed probes from and to each node, and those to it alone, which break a tie.
-    let mut failures = BTreeMap::<&str, (usize, usize)>::new();
-    for &(from, to) in &links {
-        failures.entry(from).or_default().0 += 1;
-        let (all, inbound) = failures.entry(to).or_default();
-        *all += 1;
-        *inbound += 1;
-    }
-    let mut peers = BTreeMap::<&str, BTreeSet<&str>>::new();
-    for (from, to) in links {
-        let (suspect, peer) =
-            if (failures[from], from) > (failures[to], to) { (from, to) } else { (to, from) };
-        peers.entry(suspect).or_default().insert(hostname(ready[peer]));
-    }
-    let tunnel = observed.encryption.as_ref().filter(|it| it.stage() == EncryptionStage::On);
-    let port = tunnel.map_or(observed.data_path_port, |it| it.port);
-    let problems = peers.into_iter().map(|(id, peers)| {
-        let peers = some_of(&Vec::from_iter(peers));
-        let reason =
-            format!("has no data path to {peers}; check that firewalls allow UDP port {port} between them");
-        Object::node(ready[id]).problem(Harm::Degraded, reason, "")
-    });
-    problems.collect()
 }

@@ -116,11 +116,28 @@ fn an_isolated_node_is_one_problem() {
 }
 
 #[test]
-fn a_broken_encrypted_data_path_names_the_wireguard_port() {
-    let found = problems(|it| {
+fn a_small_path_names_both_nodes_and_the_setting() {
+    let found = |mtu| problems(|it| _ = signals_of(it, 4).path_mtus.insert(node(2).id, mtu));
+    let fault =
+        "host-2: loses large packets to host-4, because the path has a smaller MTU than the interfaces";
+    assert_eq!(found(1460), [format!("{fault}; run 'shoal swarm update --data-path-mtu 1460'")]);
+    assert_eq!(found(0), [format!("{fault}; the network must carry 1330 bytes, or let IP fragments pass")]);
+}
+
+#[test]
+fn a_node_of_another_address_family_has_no_data_path() {
+    let found =
+        problems(|it| it.nodes[3].description.as_mut().unwrap().data_path_addr = "2001:db8::4".into());
+    assert!(matches!(&found[..], [it] if it.contains("2001:db8::4 is not an IPv4 address")), "{found:?}");
+}
+
+#[test]
+fn a_broken_encrypted_data_path_fails_the_encryption_check_and_names_the_wireguard_port() {
+    let status = status(|it| {
         let stage = EncryptionStage::On.into();
         it.encryption = Some(EncryptionStatus { stage, port: 51820, ..Default::default() });
         signals_of(it, 4).unreachable_node_ids.push(node(2).id);
     });
-    assert!(found[0].contains("UDP port 51820"), "{found:?}");
+    let check = status.health_checks().into_iter().find(|check| check.title == "Encryption").unwrap();
+    assert!(check.problems[0].1.contains("UDP port 51820"), "{check:?}");
 }

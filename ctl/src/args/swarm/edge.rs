@@ -67,7 +67,7 @@ pub struct EdgeSettings {
     pub acme_eab_secret: Option<String>,
 }
 
-/// Settings for the encryption of container traffic between nodes.
+/// Settings for container traffic between nodes.
 #[derive(Debug, Default, Args)]
 pub struct EncryptionSettings {
     /// Encrypt the traffic of overlay networks and published ports between nodes with WireGuard
@@ -81,4 +81,10 @@ pub struct EncryptionSettings {
     /// UDP port of WireGuard [default: the data path port in a new cluster, otherwise 51820]
     #[arg(long, value_name = "PORT")]
     pub wireguard_port: Option<String>,
+    /// Largest IP packet that the network carries between nodes; 0 resets it [default: the MTU of each node's interface]
+    ///
+    /// Set it if the path is smaller than the interfaces, as between clouds. Overlay networks subtract their headers from
+    /// it, also in running containers.
+    #[arg(long, value_name = "BYTES")]
+    pub data_path_mtu: Option<String>,
 }

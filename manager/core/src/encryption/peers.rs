@@ -96,7 +96,11 @@ impl DataPaths {
                 ..Default::default()
             }
         });
-        wire::DataPathUpdate { port: self.spec.port.into(), encryption }
+        wire::DataPathUpdate {
+            port: self.spec.port.into(),
+            encryption,
+            path_mtu: self.spec.mtu.map_or(0, u32::from),
+        }
     }
 }
 

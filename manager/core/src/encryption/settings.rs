@@ -1,10 +1,14 @@
 //! The data path settings of a new or updated cluster, and the nodes that they admit.
 
-use crate::{cluster::membership::name_of, networks::ports, state::State};
+use crate::{
+    cluster::membership::name_of,
+    networks::{data_path, ports},
+    state::State,
+};
 use proto::model::{
     Cluster, DataPathSpec, Encryption, EncryptionStage, Node, NodeState, PortProtocol, Timestamp,
-    cluster::INGRESS_LEVEL,
-    data_path::{DATA_PATH_PORT, WIREGUARD_PORT},
+    cluster::{INGRESS_LEVEL, PATH_MTU_LEVEL},
+    data_path::{DATA_PATH_PORT, WIREGUARD_PORT, path_mtu_min},
 };
 use std::num::NonZeroU16;
 
@@ -20,6 +24,17 @@ pub enum DataPathError {
          managers first"
     )]
     FeatureLevel(u32),
+    /// A node would ignore the path MTU.
+    #[error("--data-path-mtu needs feature level {PATH_MTU_LEVEL} on all nodes: upgrade them first")]
+    MtuUnsupported,
+    /// The path MTU leaves containers less than 1280 bytes.
+    #[error("--data-path-mtu: {mtu} leaves containers less than 1280 bytes over IPv6: use at least {min}")]
+    MtuTooSmall {
+        /// The requested MTU, in bytes.
+        mtu: u16,
+        /// The minimum, in bytes.
+        min: u16,
+    },
     /// The VXLAN port differs from the one at init.
     #[error("cannot change the data path port of a running cluster: it is {0}/udp")]
     PortFixed(u16),
@@ -87,6 +102,7 @@ pub fn apply_settings(state: &State, mut changed: Cluster, now: Timestamp) -> Re
     if wanted.port != before.port {
         return Err(DataPathError::PortFixed(before.port));
     }
+    check_mtu(state, &changed, before)?;
     changed.encryption = match changed.encryption {
         _ if !wanted.encrypted && rotates => return Err(DataPathError::NoKeys),
         _ if !wanted.encrypted => {
@@ -141,6 +157,19 @@ pub(crate) fn next_key_epoch(present: u64, now: Timestamp) -> u64 {
 /// Returns whether a node's binary predates encryption.
 pub(super) fn is_old(node: &Node) -> bool {
     node.description.as_ref().is_none_or(|description| description.feature_level < INGRESS_LEVEL)
+}
+
+fn check_mtu(state: &State, changed: &Cluster, before: DataPathSpec) -> Result<(), DataPathError> {
+    let wanted = changed.spec.data_path;
+    let Some(mtu) = wanted.mtu else { return Ok(()) };
+    let nodes = state.nodes().filter(|node| node.status.state == NodeState::Ready);
+    let levels = nodes.filter_map(|node| Some(node.description.as_ref()?.feature_level));
+    if wanted.mtu != before.mtu && levels.chain([changed.feature_level]).any(|level| level < PATH_MTU_LEVEL) {
+        return Err(DataPathError::MtuUnsupported);
+    }
+    let has_ipv6 = state.nodes().filter_map(|node| data_path(node)).any(|addr| addr.is_ipv6());
+    let min = path_mtu_min(wanted.encrypted, has_ipv6);
+    if mtu < min { Err(DataPathError::MtuTooSmall { mtu, min }) } else { Ok(()) }
 }
 
 fn check_not_required(state: &State) -> Result<(), DataPathError> {

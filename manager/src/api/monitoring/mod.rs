@@ -1,6 +1,7 @@
 //! The Monitoring service: collects health signals and load history from the nodes.
 
 mod history;
+mod path_checks;
 mod signals;
 mod view;
 
@@ -11,12 +12,13 @@ use crate::{
     rpc::status::{author_of, of_propose},
 };
 use futures::{FutureExt, StreamExt, stream};
+use path_checks::PathChecks;
 use proto::{
     model::NodeId,
     wire::{self, LoadHistory, LoadHistoryRequest, NodeQuery, monitoring_server},
 };
 use signals::Collector;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Response, Status};
 use tracing::debug;
@@ -34,13 +36,15 @@ pub struct MonitoringService {
     store: Store,
     queries: NodeQueries,
     signals: Collector,
+    path_checks: Arc<PathChecks>,
 }
 
 impl MonitoringService {
     /// Returns the service for a listener.
     pub fn server(store: Store, queries: NodeQueries) -> monitoring_server::MonitoringServer<Self> {
         let signals = Collector::new(queries.clone());
-        monitoring_server::MonitoringServer::new(Self { store, queries, signals })
+        let path_checks = PathChecks::new(store.clone(), queries.clone());
+        monitoring_server::MonitoringServer::new(Self { store, queries, signals, path_checks })
     }
 
     async fn share(&self, node: NodeId, request: LoadHistoryRequest) -> Option<(NodeId, LoadHistory)> {
@@ -61,7 +65,21 @@ impl monitoring_server::Monitoring for MonitoringService {
         let state = self.store.current().await.map_err(of_propose)?;
         let nodes = state.nodes().filter(|node| can_report(node)).map(|node| node.id).collect();
         let reports = self.signals.reports(nodes).await;
-        Ok(Response::new(View::of(state, author.person.as_ref()).signals(&reports, author.clock.now())))
+        let mut signals = View::of(state, author.person.as_ref()).signals(&reports, author.clock.now());
+        self.path_checks.add_faults(&mut signals);
+        Ok(Response::new(signals))
+    }
+
+    async fn check_data_path(
+        &self,
+        request: Request<wire::CheckDataPathRequest>,
+    ) -> Result<Response<wire::CheckDataPathResponse>, Status> {
+        let id = request.into_inner().node_id;
+        let state = self.store.current().await.map_err(of_propose)?;
+        let node = id.parse().ok().filter(|node| state.node(*node).is_some());
+        let node =
+            node.ok_or_else(|| Status::not_found(format!("no node has the ID {id:?}: see `shoal node ls`")))?;
+        Ok(Response::new(self.path_checks.check(node).await))
     }
 
     async fn get_load_history(

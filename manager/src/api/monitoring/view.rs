@@ -2,7 +2,7 @@
 
 use manager_core::{alerts, authz, state::State};
 use proto::{
-    model::{Node, NodeId, NodeState, Timestamp, User, cluster::VOLUMES_LEVEL},
+    model::{Node, NodeDescription, NodeId, NodeState, Timestamp, User, cluster::VOLUMES_LEVEL},
     wire::{HealthSignals, NodeSignals},
 };
 
@@ -15,10 +15,12 @@ pub(super) struct Reports {
     pub silent: Vec<NodeId>,
 }
 
-/// Returns whether a node is ready, and new enough to have signals and history.
+/// Returns whether a node is ready, and new enough to have signals and history. Until its upgrade is finalized, a node of this
+/// version advertises an earlier level.
 pub(super) fn can_report(node: &Node) -> bool {
-    node.status.state == NodeState::Ready
-        && node.description.as_ref().is_some_and(|it| it.feature_level >= VOLUMES_LEVEL)
+    let is_current =
+        |it: &NodeDescription| it.feature_level >= VOLUMES_LEVEL || it.version == env!("CARGO_PKG_VERSION");
+    node.status.state == NodeState::Ready && node.description.as_ref().is_some_and(is_current)
 }
 
 /// A caller's part of the cluster.
@@ -61,9 +63,9 @@ impl View {
             let mut signals = signals.clone();
             signals.routes.retain(|route| self.has_routes_of(&route.service_id));
             signals.failures.retain(|failure| self.service_name(&failure.service_id).is_some());
-            signals
-                .unreachable_node_ids
-                .retain(|peer| is_settled(*node) && peer.parse::<NodeId>().is_ok_and(is_settled));
+            let counts = |peer: &String| is_settled(*node) && peer.parse::<NodeId>().is_ok_and(is_settled);
+            signals.unreachable_node_ids.retain(counts);
+            signals.path_mtus.retain(|peer, _| counts(peer));
             result.nodes.insert(node.to_string(), signals);
         }
         result

@@ -12,7 +12,7 @@ use crate::{
     model::{
         DataPathSpec, Encryption, EncryptionStage, NodeTunnel, Problems, TunnelDevice, TunnelKey,
         TunnelReport,
-        data_path::{DATA_PATH_PORT, TUNNEL_INDEX_MAX},
+        data_path::{DATA_PATH_PORT, TUNNEL_INDEX_MAX, path_mtu_min},
         field_path::{self as field, Field},
     },
     wire,
@@ -28,6 +28,7 @@ impl From<&DataPathSpec> for wire::DataPathSpec {
             encrypted: spec.encrypted,
             wireguard_port: spec.wireguard_port.map_or(0, u32::from),
             key_epoch: spec.key_epoch,
+            mtu: Some(spec.mtu.map_or(0, u32::from)),
         }
     }
 }
@@ -44,18 +45,19 @@ impl TryFrom<wire::DataPathSpec> for DataPathSpec {
 
 /// Reads the settings, and adds every problem.
 pub(super) fn read(wire: wire::DataPathSpec, problems: &mut Problems) -> DataPathSpec {
-    let mut port = |option: Field, number: u32, lowest: u16| {
-        let port = u16::try_from(number).ok().filter(|&port| port >= lowest);
-        if port.is_none() && number != 0 {
+    let mut in_range = |option: Field, number: u32, lowest: u16| {
+        let value = u16::try_from(number).ok().filter(|&value| value >= lowest);
+        if value.is_none() && number != 0 {
             problems.add(option, format!("{number} is out of range: use {lowest} to 65535"));
         }
-        port
+        value
     };
     DataPathSpec {
-        port: port(field::DATA_PATH_PORT, wire.port, PORT_MIN).unwrap_or(DATA_PATH_PORT),
+        port: in_range(field::DATA_PATH_PORT, wire.port, PORT_MIN).unwrap_or(DATA_PATH_PORT),
         encrypted: wire.encrypted,
-        wireguard_port: port(field::WIREGUARD_PORT, wire.wireguard_port, 1),
+        wireguard_port: in_range(field::WIREGUARD_PORT, wire.wireguard_port, 1),
         key_epoch: wire.key_epoch,
+        mtu: in_range(field::DATA_PATH_MTU, wire.mtu(), path_mtu_min(wire.encrypted, false)),
     }
 }
 

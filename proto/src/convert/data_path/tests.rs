@@ -19,7 +19,7 @@ fn encrypted(indexes: &[u8]) -> DataPath {
     };
     let peers = indexes.iter().map(peer).collect();
     let config = TunnelConfig { stage: EncryptionStage::On, port: 4789, mtu: None, key_epoch: 0, peers };
-    DataPath { port: 4789, encryption: Some(config) }
+    DataPath { port: 4789, encryption: Some(config), path_mtu: None }
 }
 
 /// Returns an update that adds and removes the peers of these indexes.
@@ -39,7 +39,7 @@ fn update(full: bool, put: &[u8], remove: &[u8]) -> wire::DataPathUpdate {
         remove_peers: remove.iter().map(id).collect(),
         ..Default::default()
     };
-    wire::DataPathUpdate { port: 4789, encryption: Some(delta) }
+    wire::DataPathUpdate { port: 4789, encryption: Some(delta), path_mtu: 0 }
 }
 
 proptest! {
@@ -62,7 +62,7 @@ fn a_delta_changes_only_its_peers_and_a_full_update_replaces_all() {
     assert_eq!(applied, encrypted(&[2, 3]));
     applied.apply(update(true, &[4], &[])).unwrap();
     assert_eq!(applied, encrypted(&[4]));
-    applied.apply(wire::DataPathUpdate { port: 4789, encryption: None }).unwrap();
+    applied.apply(wire::DataPathUpdate { port: 4789, ..Default::default() }).unwrap();
     assert_eq!(applied, DataPath::default());
     assert!(applied.apply(update(false, &[1], &[])).is_err());
 }

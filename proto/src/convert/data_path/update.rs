@@ -14,7 +14,7 @@ impl DataPath {
         let port = required_u16("port", update.port)?;
         let encryption =
             update.encryption.map(|delta| applied(self.encryption.as_ref(), delta)).transpose()?;
-        *self = DataPath { port, encryption };
+        *self = DataPath { port, encryption, path_mtu: optional_u16("path_mtu", update.path_mtu)? };
         Ok(())
     }
 }

@@ -188,6 +188,7 @@ fields! {
         REBALANCE_COOLDOWN: "rebalance.cooldown_ms", "--rebalance-cooldown";
         REBALANCE_SERVICE_COOLDOWN: "rebalance.service_cooldown_ms", "--rebalance-service-cooldown";
         DATA_PATH_PORT: "data_path.port", "--data-path-port";
+        DATA_PATH_MTU: "data_path.mtu", "--data-path-mtu";
         WIREGUARD_PORT: "data_path.wireguard_port", "--wireguard-port";
         EDGE_CONSTRAINT: "edge.constraints", "--edge-constraint";
         SHARED_HOST: "edge.shared_hosts", "--shared-host";

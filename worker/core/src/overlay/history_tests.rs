@@ -155,6 +155,7 @@ fn a_node_that_lost_its_data_and_joined_anew_gets_the_network_where_its_old_addr
             table: &table,
             containers: &containers,
             underlay_mtu: UNDERLAY_MTU,
+            nat_source: None,
             transport: &Transport::default(),
             uplink: None,
         };
@@ -250,6 +251,7 @@ proptest! {
                 table: &table,
                 containers: &containers,
                 underlay_mtu: UNDERLAY_MTU,
+                nat_source: None,
                 transport: &transport,
                 uplink,
             };

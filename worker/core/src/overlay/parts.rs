@@ -43,6 +43,8 @@ pub(super) struct PartsContext<'a> {
     me: &'a NetworkPeer,
     /// The largest packet of the network, in bytes.
     mtu: u32,
+    /// The source address of unencrypted VXLAN packets.
+    source: IpAddr,
     transport: &'a Transport,
     uplink: Option<UplinkAddresses>,
 }
@@ -60,7 +62,8 @@ impl<'a> PartsContext<'a> {
         let (node, network) = (view.node, view.table.info.id);
         let local = || view.table.peers.get(&LOCAL_PEER).filter(|_| view.table.info.kind.is_local());
         let me = view.table.peers.get(&node).or_else(local).ok_or(PlanError::NoPart { node, network })?;
-        Ok(Self { table: view.table, me, mtu: view.mtu(me)?, transport: view.transport, uplink: view.uplink })
+        let (mtu, source) = (view.mtu(me)?, view.nat_source.unwrap_or(me.data_path));
+        Ok(Self { table: view.table, me, mtu, source, transport: view.transport, uplink: view.uplink })
     }
 
     /// Returns the address to which another node's VXLAN packets are sent. There is none in a network that does not span
@@ -89,7 +92,7 @@ impl Assembly {
     pub(super) fn bare(place: &PartsContext<'_>) -> Self {
         let (info, me) = (&place.table.info, place.me);
         let mac = Mac::of_router(me.lease.number);
-        let local = (!place.transport.is_encrypted()).then_some(me.data_path);
+        let local = (!place.transport.is_encrypted()).then_some(place.source);
         let tunnel = Tunnel { vni: info.vni, local, port: place.transport.port, mac, mtu: place.mtu };
         let tunnel = (!info.kind.is_local()).then_some(tunnel);
         let sides = pools(info).into_iter().zip(info.addresses(me.lease.number));

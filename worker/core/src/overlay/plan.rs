@@ -1,6 +1,7 @@
 //! What the plan of a network's sandbox depends on, and whether there can be one.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use proto::model::{NetworkId, NetworkInfo, NetworkPeer, NetworkTable, NodeId, TaskId};
 use thiserror::Error;
@@ -65,6 +66,8 @@ pub struct View<'a> {
     /// The MTU of the link that has the data path's address, or of what takes its place in a network without tunnel, in
     /// bytes.
     pub underlay_mtu: u32,
+    /// The local address that NAT translates to the node's data path address, if no interface has that one.
+    pub nat_source: Option<IpAddr>,
     /// The transport of VXLAN packets.
     pub transport: &'a Transport,
     /// The link to the host, if this is the ingress network.
@@ -85,7 +88,7 @@ impl View<'_> {
         }
         let (network, underlay) = (self.table.info.id, self.underlay_mtu);
         let left = self.transport.mtu(me.data_path, underlay);
-        // Encryption must not break a network that fitted without it: the network gets the MTU that is left.
+        // Encryption or a path MTU must not break a network that fitted before: it gets the MTU that is left.
         match asked.filter(|asked| *asked <= left || !self.transport.is_mtu_lowered()) {
             Some(asked) if asked > left => Err(PlanError::AskedTooLarge { network, asked, underlay, left }),
             Some(asked) => Ok(asked),

@@ -107,6 +107,7 @@ fn a_node_without_a_number_and_a_link_too_small_are_refused() {
         table: &table,
         containers: &containers,
         underlay_mtu: 1329,
+        nat_source: None,
         transport: &Transport::default(),
         uplink: None,
     };
@@ -124,6 +125,7 @@ fn an_mtu_that_is_asked_for_has_to_fit_the_nodes_link() {
         table: &table,
         containers: &containers,
         underlay_mtu: 1500,
+        nat_source: None,
         transport: &Transport::default(),
         uplink: None,
     };

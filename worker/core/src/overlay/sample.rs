@@ -118,6 +118,7 @@ pub(super) fn desired(table: &NetworkTable, containers: &BTreeMap<TaskId, Contai
         table,
         containers,
         underlay_mtu: UNDERLAY_MTU,
+        nat_source: None,
         transport: &Transport::default(),
         uplink: None,
     })
@@ -136,6 +137,7 @@ pub(super) fn desired_mesh(table: &NetworkTable, containers: &BTreeMap<TaskId, C
         table,
         containers,
         underlay_mtu: UNDERLAY_MTU,
+        nat_source: None,
         transport: &Transport::default(),
         uplink: uplink(),
     })

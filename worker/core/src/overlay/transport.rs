@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+use proto::model::data_path::path_mtu_min;
 use proto::model::{DataPath, EncryptionStage, NetworkPeer, NodeId, TunnelConfig, tunnel_address};
 
 /// The smallest MTU of a network, in bytes: IPv6 needs it (RFC 8200, 5).
@@ -25,6 +26,8 @@ pub struct Transport {
     pub port: u16,
     /// The cluster's MTU, from the stage at which networks must leave room for WireGuard.
     mtu_max: Option<u32>,
+    /// The cluster's setting for the MTU between nodes, in bytes.
+    path_mtu: Option<u32>,
     /// The tunnel addresses of the nodes with a key, while traffic is encrypted.
     addresses: Option<Arc<BTreeMap<NodeId, Ipv4Addr>>>,
 }
@@ -40,6 +43,7 @@ impl Transport {
         Self {
             port: data_path.port,
             mtu_max: from(EncryptionStage::LoweringMtu).map(mtu_max),
+            path_mtu: data_path.path_mtu.map(u32::from),
             addresses: from(EncryptionStage::On).map(addresses),
         }
     }
@@ -49,13 +53,30 @@ impl Transport {
         self.addresses.is_some()
     }
 
-    /// Returns whether MTUs leave room for WireGuard.
+    /// Returns the tunnel addresses of the nodes with a key, while traffic is encrypted.
+    pub fn tunnel_addresses(&self) -> Option<&BTreeMap<NodeId, Ipv4Addr>> {
+        self.addresses.as_deref()
+    }
+
+    /// Returns whether MTUs leave room for WireGuard or for a smaller path.
     pub(super) fn is_mtu_lowered(&self) -> bool {
-        self.mtu_max.is_some()
+        self.mtu_max.is_some() || self.path_mtu.is_some()
+    }
+
+    /// Returns a link's MTU, limited by the cluster's setting. The setting never takes a network below [`MTU_MIN`].
+    pub fn path_mtu(&self, address: IpAddr, link_mtu: u32, is_encrypted: bool) -> u32 {
+        let min = u32::from(path_mtu_min(is_encrypted, address.is_ipv6()));
+        self.path_mtu.map_or(link_mtu, |mtu| link_mtu.min(mtu.max(min)))
+    }
+
+    /// Returns the bytes that the tunnels add to a container's packet.
+    pub fn overhead(&self, address: IpAddr) -> u32 {
+        VXLAN_OVERHEAD + ipv6_extra(address) + if self.is_encrypted() { WIREGUARD_OVERHEAD } else { 0 }
     }
 
     /// Returns the largest MTU of a network on a node with this data path address and link MTU.
-    pub(super) fn mtu(&self, address: IpAddr, link_mtu: u32) -> u32 {
+    pub fn mtu(&self, address: IpAddr, link_mtu: u32) -> u32 {
+        let link_mtu = self.path_mtu(address, link_mtu, self.mtu_max.is_some());
         match self.mtu_max {
             Some(mtu_max) => wireguard_mtu(address, link_mtu).saturating_sub(VXLAN_OVERHEAD).min(mtu_max),
             None => link_mtu.saturating_sub(VXLAN_OVERHEAD + ipv6_extra(address)),

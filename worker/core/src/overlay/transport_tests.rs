@@ -16,7 +16,7 @@ const ALL: [u8; 3] = [1, 2, 3];
 
 fn planned(table: &NetworkTable, data_path: &DataPath, underlay_mtu: u32) -> Result<Desired, PlanError> {
     let (containers, transport) = (&containers(&[17]), &Transport::of(data_path));
-    plan(&View { node: node(1), table, containers, underlay_mtu, transport, uplink: None })
+    plan(&View { node: node(1), table, containers, underlay_mtu, nat_source: None, transport, uplink: None })
 }
 
 fn at(stage: EncryptionStage, keyed: &[u8]) -> Desired {
@@ -33,8 +33,25 @@ fn ip(text: &str) -> IpAddr {
 
 #[test]
 fn the_tunnel_uses_the_data_path_port() {
-    let desired = planned(&table(false), &DataPath { port: 7789, encryption: None }, 1500).unwrap();
+    let desired = planned(&table(false), &DataPath { port: 7789, ..DataPath::default() }, 1500).unwrap();
     assert_eq!(desired.kernel.tunnel.unwrap().port, 7789);
+}
+
+#[test]
+fn the_path_mtu_lowers_networks_but_not_below_the_minimum() {
+    let mut asking = table(false);
+    asking.info.mtu = Some(1450);
+    for (base, expected) in [
+        (DataPath::default(), [1450, 1410, 1280]),
+        (data_path(EncryptionStage::On, &ALL), [1390, 1350, 1280]),
+    ] {
+        for table in [&table(false), &asking] {
+            assert_eq!(
+                [9001, 1460, 1330].map(|path| mtu(table, &DataPath { path_mtu: Some(path), ..base.clone() })),
+                expected
+            );
+        }
+    }
 }
 
 #[test]

@@ -32,10 +32,10 @@ pub enum DataPathError {
         /// The minimum, in bytes.
         needed: u32,
     },
-    /// The data path address is not local.
+    /// The data path address is neither local nor routed.
     #[error(
-        "cannot encrypt traffic: no interface on this host has the data path address {0}; join the cluster again \
-         with a --data-path-addr of this host"
+        "cannot encrypt traffic: no interface on this host has the data path address {0}, or a route to it; \
+         restore the address, or join the cluster again with another --data-path-addr"
     )]
     NoAddress(IpAddr),
     /// The node has no key.

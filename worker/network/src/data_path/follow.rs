@@ -109,13 +109,15 @@ impl Network {
         let mtus = LinkMtus::read(&self.host_links).await?;
         // The node learns its address with its registration. The cluster's MTU is the minimum, so an estimate must err upwards.
         let estimate = (IpAddr::V4(Ipv4Addr::UNSPECIFIED), mtus.largest().unwrap_or(ETHERNET_MTU));
-        let ((address, link_mtu), link) =
-            match tunnel.peers.get(&me).map(|own| (own.addr, mtus.mtu(own.addr))) {
-                Some((address, Some(mtu))) => ((address, mtu), check_link(address, mtu)),
-                Some((address, None)) => (estimate, Err(DataPathError::NoAddress(address))),
-                None => (estimate, Ok(())),
-            };
-        let mtu = wireguard_mtu(address, link_mtu).clamp(MTU_MIN, u16::MAX.into());
+        let ((address, link_mtu), link) = match tunnel.peers.get(&me).map(|own| own.addr) {
+            Some(address) => match mtus.link(address).await {
+                Some(link) => ((address, link.mtu), check_link(address, link.mtu)),
+                None => (estimate, Err(DataPathError::NoAddress(address))),
+            },
+            None => (estimate, Ok(())),
+        };
+        let path_mtu = self.overlays.transport().path_mtu(address, link_mtu, true);
+        let mtu = wireguard_mtu(address, path_mtu).clamp(MTU_MIN, u16::MAX.into());
         Ok((DevicePlan::of(tunnel, me, key.private.public(), mtu), link))
     }
 

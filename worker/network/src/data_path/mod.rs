@@ -22,6 +22,7 @@ use std::sync::Arc;
 use proto::model::{DataPath, TunnelReport};
 use tokio::sync::{Mutex, Notify, watch};
 use worker_core::overlay::Transport;
+use worker_core::overlay::probes::Reachability;
 use worker_core::overlay::wireguard::DevicePlan;
 use worker_wireguard::PrivateKey;
 
@@ -103,6 +104,14 @@ impl Network {
         self.overlays.set_transport(Transport::of(&config.data_path));
         self.macvlans.set_vxlan_port(config.data_path.port);
         self.data_path.config.send_replace(Arc::new(config));
+    }
+
+    /// Runs one round of data path probes.
+    pub async fn probe_peers(&self, reachability: &mut Reachability) {
+        let config = self.data_path.config();
+        let tunnel = config.data_path.encryption.as_ref();
+        let own = self.overlays.node().ok().and_then(|me| tunnel?.peers.get(&me));
+        self.overlays.probe_peers(reachability, own.map(|own| own.addr)).await;
     }
 
     /// Subscribes to the report on the WireGuard device, which is `None` while encryption is off. It is marked as changed after

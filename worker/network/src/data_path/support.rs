@@ -13,7 +13,7 @@ use crate::links::Links;
 use crate::namespace::Namespace;
 
 /// Checks that the host has WireGuard or TUN devices, and that the link with the data path address is large enough, if the
-/// calling thread's network namespace has that address.
+/// calling thread's network namespace has one.
 pub async fn check_encryption(data_path_addr: Option<IpAddr>) -> Result<(), DataPathError> {
     // TUN is enough, and checking it first spares unencrypted clusters the WireGuard module.
     if check_tun().is_err() {
@@ -21,7 +21,7 @@ pub async fn check_encryption(data_path_addr: Option<IpAddr>) -> Result<(), Data
     }
     let Some(address) = data_path_addr else { return Ok(()) };
     let host = Links::of(&Namespace::open(Path::new("/proc/thread-self/ns/net"))?).await?;
-    LinkMtus::read(&host).await?.mtu(address).map_or(Ok(()), |mtu| check_link(address, mtu))
+    LinkMtus::read(&host).await?.link(address).await.map_or(Ok(()), |link| check_link(address, link.mtu))
 }
 
 /// Returns whether the kernel can create WireGuard devices.

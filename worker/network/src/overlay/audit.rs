@@ -4,7 +4,7 @@ use proto::model::TaskId;
 use worker_core::overlay::names::container_link;
 use worker_core::overlay::{Container, Desired, View, plan};
 
-use crate::link_mtus::LinkMtus;
+use crate::link_mtus::{DataLink, LinkMtus};
 use crate::overlay::answers::Publisher;
 use crate::overlay::error::{OverlayError, OverlayFault};
 use crate::overlay::mesh;
@@ -140,14 +140,17 @@ impl Overlay {
         Ok(())
     }
 
-    /// Returns whether a change on the host may affect it: it has a gate there, or its link's MTU changed or is unknown.
-    pub(crate) fn is_concerned_by_host(&self, ground: Ground<'_>, mtus: Option<&LinkMtus>) -> bool {
+    /// Returns whether a change on the host may affect it: it has a gate there, or its link changed or is unknown.
+    pub(crate) async fn is_concerned_by_host(&self, ground: Ground<'_>, mtus: Option<&LinkMtus>) -> bool {
         let Some(table) = self.table.as_ref().filter(|table| !table.info.kind.is_local()) else {
             return false;
         };
         let me = ground.node().ok().and_then(|node| table.peers.get(&node));
-        let is_as_made = |mtus: &LinkMtus| me.is_none_or(|me| mtus.mtu(me.data_path) == self.below);
-        self.gate.is_some() || !mtus.is_some_and(is_as_made)
+        match (mtus.filter(|_| self.gate.is_none()), me) {
+            (None, _) => true,
+            (Some(mtus), Some(me)) => mtus.link(me.data_path).await != self.below,
+            (Some(_), None) => false,
+        }
     }
 
     /// Decides what the sandbox should hold as things are now; `None` while nothing is known of the network, or the link to
@@ -158,10 +161,19 @@ impl Overlay {
         if table.info.ingress && uplink.is_none() {
             return Ok(None);
         }
-        let (node, underlay_mtu) = (ground.node()?, self.underlay_mtu(ground, table).await?);
+        let (node, DataLink { mtu: underlay_mtu, nat_source }) =
+            (ground.node()?, self.data_link(ground, table).await?);
         // A pending switch of the transport is not drift.
         let transport = &self.transport.clone().unwrap_or_else(|| ground.transport());
-        Ok(Some(plan(&View { node, table, containers: &self.containers, underlay_mtu, transport, uplink })?))
+        Ok(Some(plan(&View {
+            node,
+            table,
+            containers: &self.containers,
+            underlay_mtu,
+            nat_source,
+            transport,
+            uplink,
+        })?))
     }
 
     async fn look(

@@ -36,10 +36,10 @@ pub enum OverlayError {
         /// The network.
         network: NetworkId,
     },
-    /// The data path's address is none of this host's.
+    /// The data path address is neither local nor routed.
     #[error(
-        "cannot set up network {network}: no interface on this host has the data path address {address}; \
-         start the daemon with a data path address of this host"
+        "cannot set up network {network}: no interface on this host has the data path address {address}, or a \
+         route to it; restore the address, or join the cluster again with another --data-path-addr"
     )]
     NoDataPath {
         /// The network.

@@ -5,7 +5,7 @@
 //! reads back what the kernel has (`observe`) and starts from there. `perform` carries out one step, `tunnel` makes the
 //! VXLAN device, `transport` moves it into and out of WireGuard, `audit` repairs drift, `mesh` makes what the ingress
 //! network has besides, on the `host_side` too, `proxies` routes edge proxies to tasks, `counting` counts new connections to
-//! services, and `hold` has clients wait that no task serves yet. `probes` tests the data path to other nodes.
+//! services, and `hold` has clients wait that no task serves yet. `probes` and `path_check` test the data path to other nodes.
 
 mod answers;
 mod applied;
@@ -17,6 +17,7 @@ mod host_side;
 mod mesh;
 mod observe;
 mod overlays;
+mod path_check;
 mod perform;
 mod probes;
 mod proxies;
@@ -30,4 +31,5 @@ pub use counting::Counted;
 pub use error::{OverlayError, OverlayFault};
 pub(crate) use host_side::HostSide;
 pub use overlays::Overlays;
+pub use path_check::{PathCheck, PathCheckError};
 pub(crate) use tunnel::remove_tunnel;

@@ -229,7 +229,7 @@ impl Overlays {
         let mtus = LinkMtus::read(&self.host.links).await.ok();
         let mut found = Vec::new();
         for (id, entry) in self.entries() {
-            if entry.lock().await.is_concerned_by_host(self.ground(), mtus.as_ref()) {
+            if entry.lock().await.is_concerned_by_host(self.ground(), mtus.as_ref()).await {
                 found.push(id);
             }
         }

@@ -11,7 +11,7 @@ use worker_core::overlay::names::{TUNNEL, container_link, short};
 use worker_core::overlay::{Container, Counters, Hold, Step, Transport, View};
 
 use crate::config::NetworkConfig;
-use crate::link_mtus::LinkMtus;
+use crate::link_mtus::{DataLink, LinkMtus};
 use crate::namespace::Namespace;
 use crate::netlink_watch::NetlinkChanges;
 use crate::nft::Nft;
@@ -64,8 +64,8 @@ pub(crate) struct Overlay {
     pub(crate) holding: Holding,
     /// The link to the host, if this is the ingress network.
     pub(crate) uplink: Option<Uplink>,
-    /// The MTU below the tunnel that it was made for, in bytes.
-    pub(crate) below: Option<u32>,
+    /// The link that the tunnel was created for.
+    pub(crate) below: Option<DataLink>,
     /// The transport that was last applied in full.
     pub(crate) transport: Option<Transport>,
     pub(crate) journal: Journal,
@@ -148,9 +148,11 @@ impl Overlay {
     async fn carry_out(&mut self, ground: Ground<'_>) -> Result<usize, OverlayError> {
         let network = self.network;
         let Some(table) = &self.table else { return Ok(0) };
-        let (node, underlay_mtu) = (ground.node()?, self.underlay_mtu(ground, table).await?);
+        let (node, link) = (ground.node()?, self.data_link(ground, table).await?);
+        let DataLink { mtu: underlay_mtu, nat_source } = link;
         let (containers, transport) = (&self.containers, ground.transport());
-        let mut view = View { node, table, containers, underlay_mtu, transport: &transport, uplink: None };
+        let mut view =
+            View { node, table, containers, underlay_mtu, nat_source, transport: &transport, uplink: None };
         view.check()?;
         let failed = |fault: OverlayFault| OverlayError::failed("set up", network)(fault);
         if self.sandbox.is_none() {
@@ -207,7 +209,7 @@ impl Overlay {
             self.gate = Some(gate);
         }
         self.applied = Applied::all_of(plan, rules);
-        self.below = Some(underlay_mtu);
+        self.below = Some(link);
         self.transport = Some(transport);
         Ok(done)
     }
@@ -271,21 +273,24 @@ impl Overlay {
         Ok(())
     }
 
-    pub(crate) async fn underlay_mtu(
+    pub(crate) async fn data_link(
         &self,
         ground: Ground<'_>,
         table: &NetworkTable,
-    ) -> Result<u32, OverlayError> {
+    ) -> Result<DataLink, OverlayError> {
         let network = self.network;
         if table.info.kind.is_local() {
-            return Ok(MTU_ON_NODE);
+            return Ok(DataLink { mtu: MTU_ON_NODE, nat_source: None });
         }
         // Without a data path there is no MTU to find; the plan says what is wrong.
-        let Some(me) = table.peers.get(&ground.node()?) else { return Ok(0) };
+        let Some(me) = table.peers.get(&ground.node()?) else {
+            return Ok(DataLink { mtu: 0, nat_source: None });
+        };
         LinkMtus::read(&ground.host.links)
             .await
             .map_err(OverlayError::failed("find the data path of", network))?
-            .mtu(me.data_path)
+            .link(me.data_path)
+            .await
             .ok_or(OverlayError::NoDataPath { network, address: me.data_path })
     }
 }

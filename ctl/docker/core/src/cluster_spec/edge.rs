@@ -37,13 +37,15 @@ struct Acme {
     eab_secret: String,
 }
 
-/// The encryption settings. An update keeps those that it omits. The port of VXLAN is Docker's `DataPathPort`.
+/// The encryption settings and the path MTU. An update keeps those that it omits. The port of VXLAN is Docker's `DataPathPort`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
 pub(super) struct DataPath {
     encrypted: Option<bool>,
     wire_guard_port: Option<u32>,
     key_epoch: Option<u64>,
+    #[serde(rename = "MTU", skip_serializing_if = "Option::is_none")]
+    mtu: Option<u32>,
 }
 
 impl Edge {
@@ -98,11 +100,14 @@ impl Edge {
 impl DataPath {
     /// Returns `None` for the defaults.
     pub(super) fn of(spec: wire::DataPathSpec) -> Option<Self> {
-        (spec.encrypted || spec.wireguard_port != 0 || spec.key_epoch != 0).then_some(Self {
-            encrypted: Some(spec.encrypted),
-            wire_guard_port: Some(spec.wireguard_port),
-            key_epoch: Some(spec.key_epoch),
-        })
+        (spec.encrypted || spec.wireguard_port != 0 || spec.key_epoch != 0 || spec.mtu() != 0).then_some(
+            Self {
+                encrypted: Some(spec.encrypted),
+                wire_guard_port: Some(spec.wireguard_port),
+                key_epoch: Some(spec.key_epoch),
+                mtu: spec.mtu.filter(|mtu| *mtu != 0),
+            },
+        )
     }
 
     pub(super) fn over(self, present: wire::DataPathSpec) -> wire::DataPathSpec {
@@ -111,6 +116,7 @@ impl DataPath {
             encrypted: self.encrypted.unwrap_or(present.encrypted),
             wireguard_port: self.wire_guard_port.unwrap_or(present.wireguard_port),
             key_epoch: self.key_epoch.unwrap_or(present.key_epoch),
+            mtu: self.mtu.or(present.mtu),
         }
     }
 }

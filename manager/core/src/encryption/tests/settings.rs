@@ -5,7 +5,10 @@ use crate::{
     encryption::{DataPathError, check_join, check_node},
     testing::{cluster, network_spec, service},
 };
-use proto::model::{NetworkSpec, NodeState, PortProtocol, cluster::INGRESS_LEVEL};
+use proto::model::{
+    NetworkSpec, NodeState, PortProtocol,
+    cluster::{INGRESS_LEVEL, PATH_MTU_LEVEL},
+};
 
 #[test]
 fn an_old_cluster_accepts_only_the_default_settings() {
@@ -30,6 +33,25 @@ fn an_old_node_prevents_the_switch_unless_it_is_down_and_then_cannot_register() 
     let encrypted = scene.harness.state.cluster().unwrap();
     assert_eq!(check_node(encrypted, old), Err(DataPathError::Unsupported("encryption")));
     assert_eq!(check_node(encrypted, INGRESS_LEVEL), Ok(()));
+}
+
+#[test]
+fn a_path_mtu_needs_upgraded_nodes_and_room_for_ipv6_headers() {
+    let mut scene = Scene::new();
+    let edit = |scene: &mut Scene, level, addr: &str| {
+        scene.harness.edit_node(id(2), |node| {
+            let description = node.description.as_mut().unwrap();
+            (description.feature_level, description.data_path_addr) = (level, addr.parse().ok());
+        });
+    };
+    edit(&mut scene, PATH_MTU_LEVEL - 1, "192.0.2.2");
+    assert_eq!(scene.update(|spec| spec.mtu = Some(1500)), Err(DataPathError::MtuUnsupported));
+    edit(&mut scene, PATH_MTU_LEVEL, "2001:db8::2");
+    assert_eq!(
+        scene.update(|spec| spec.mtu = Some(1349)),
+        Err(DataPathError::MtuTooSmall { mtu: 1349, min: 1350 })
+    );
+    assert_eq!(scene.update(|spec| spec.mtu = Some(1350)), Ok(()));
 }
 
 #[test]

@@ -53,7 +53,7 @@ async fn data_path_differences(network: &Network) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn vxlan_uses_the_data_path_port() {
     let cluster = Cluster::new().await;
-    let config = DataPathConfig { data_path: DataPath { port: 7789, encryption: None }, key: None };
+    let config = DataPathConfig { data_path: DataPath { port: 7789, ..DataPath::default() }, key: None };
     cluster.hosts.iter().for_each(|host| host.network().set_data_path(config.clone()));
     let table = table(1);
     cluster.apply(&table).await;

@@ -176,10 +176,10 @@ async fn what_cannot_be_set_up_is_refused_with_the_reason() {
     let overlays = host.network().overlays();
     let error = overlays.join(task(&table, 16), table.info.id, 16, Interface(0)).await.unwrap_err();
     assert!(matches!(error, OverlayError::Unknown { .. }), "{error:?}");
-    table.peers.get_mut(&node(0)).unwrap().data_path = "192.0.2.77".parse().unwrap();
+    table.peers.get_mut(&node(0)).unwrap().data_path = "198.51.100.77".parse().unwrap();
     let error = host.apply(&table).await.unwrap_err();
     assert!(
-        error.to_string().contains("no interface on this host has the data path address 192.0.2.77"),
+        error.to_string().contains("no interface on this host has the data path address 198.51.100.77"),
         "{error}"
     );
     table.peers.get_mut(&node(0)).unwrap().data_path = data_path(0, false);
