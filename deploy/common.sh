@@ -109,6 +109,29 @@ conda_install() {
     touch "$1/complete"
 }
 
+# need_rust_target TARGET: lets cargo compile for a target. If the toolchain lacks the target's standard library, compiles it once from
+# conda-forge's sources. Unlike -Zbuild-std, this keeps it optimized in every profile, and unstable features out of other crates.
+need_rust_target() {
+  local version dir library variable=CARGO_TARGET_${1//-/_}_RUSTFLAGS
+  [ ! -d "$(rustc --print target-libdir --target "$1")" ] || return 0
+  version=$(rustc --version | cut -d' ' -f2)
+  dir=$(target_dir)/rust-std-$version/$1
+  library=$dir/source/lib/rustlib/src/rust/library
+  if [ ! -e "$dir/complete" ]; then
+    { install_micromamba && conda_install "$dir/source" "rust-src=$version"; } >&2 ||
+      die "Rust has no standard library for $1: run 'rustup target add $1'"
+    # The shared library would need the target's linker.
+    sed -i '/^crate-type/d' "$library/std/Cargo.toml"
+    RUSTC_BOOTSTRAP=1 RUSTFLAGS='-Zforce-unstable-if-unmarked -Cembed-bitcode=yes --cap-lints allow' \
+      cargo build --release --locked --manifest-path "$library/sysroot/Cargo.toml" --features backtrace,panic-unwind \
+      --target "$1" --target-dir "$dir/source/target"
+    install -D -m 644 -t "$dir/lib/rustlib/$1/lib" "$dir/source/target/$1"/release/deps/*.rlib
+    rm -r "$dir/source"
+    touch "$dir/complete"
+  fi
+  export "${variable^^}=--sysroot=$dir"
+}
+
 # Installs a current Docker client, buildx and Compose from conda-forge; Debian 12 has no buildx. Without micromamba, which only some
 # releases of Debian have, their tests report a missing tool.
 fetch_docker_build_clients() {
