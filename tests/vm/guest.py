@@ -44,13 +44,14 @@ def create_lan():
 
 class Guest:
     def __init__(self, number, image, directory):
-        self.number, self.image = number, image
+        """`image` is a directory from make-image, whose parent has the SSH keys."""
+        self.number, self.image, keys = number, image, image.parent
         self.name, self.address = f"node{number}", f"192.0.2.{number}"
         self.disk = directory / f"{self.name}.raw"
         self.console = directory / f"{self.name}.console"
         self.qemu = None
         self.ssh_options = [
-            *("-F", "none", "-i", image / "key", f"-oUserKnownHostsFile={image / 'known_hosts'}"),
+            *("-F", "none", "-i", keys / "key", f"-oUserKnownHostsFile={keys / 'known_hosts'}"),
             *("-oBatchMode=yes", "-oConnectTimeout=30", "-oLogLevel=ERROR"),
             *("-oControlMaster=auto", "-oControlPersist=yes", f"-oControlPath={directory / self.name}"),
         ]
@@ -59,17 +60,25 @@ class Guest:
         run("ip", "link", "set", self.name, "master", BRIDGE, "up")
 
     def power_on(self):
+        if self.image.name.endswith("-arm64"):
+            # The default CPU has 32 bits, and newer ones are slower to emulate.
+            machine = ("qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a72")
+            disk, devices = "nvme,drive=root,serial=root", "root=/dev/nvme0n1 rootwait console=ttyAMA0"
+        else:
+            machine = ("qemu-system-x86_64", "-initrd", self.image / "initrd.img")
+            disk, devices = "virtio-blk-pci,drive=root", "root=/dev/vda console=ttyS0"
         kernel_options = (
-            "root=/dev/vda rw console=ttyS0 quiet mitigations=off no_timer_check net.ifnames=0 "
+            f"{devices} rw quiet mitigations=off no_timer_check net.ifnames=0 "
             f"systemd.hostname={self.name} systemd.default_timeout_start_sec={TIMEOUT} "
+            f"systemd.default_device_timeout_sec={TIMEOUT} systemd.ssh_auto=no "
             f"ip={self.address}::{GATEWAY}:255.255.255.0:{self.name}:eth0:none nameserver={GATEWAY}"
         )
         self.qemu = subprocess.Popen(
             [
-                *("qemu-system-x86_64", "-accel", "tcg", "-m", "2G", "-nodefaults", "-display", "none"),
-                *("-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd.img"),
+                *(*machine, "-accel", "tcg", "-m", "2G", "-nodefaults", "-display", "none"),
+                *("-kernel", self.image / "vmlinuz", "-device", disk),
                 *("-append", kernel_options, "-serial", f"file:{self.console}", "-no-reboot"),
-                *("-drive", f"file={self.disk},format=raw,if=virtio", "-device", "virtio-rng-pci"),
+                *("-drive", f"file={self.disk},format=raw,if=none,id=root", "-device", "virtio-rng-pci"),
                 *("-netdev", f"tap,id=lan,ifname={self.name},script=no,downscript=no"),
                 *("-device", f"virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:00:00:{self.number:02x}"),
             ],

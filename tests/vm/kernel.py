@@ -9,8 +9,8 @@ from rig import IMAGE, MARKER
 ETH_P_ALL = 3
 
 
-def cgroup_v2_enforces_limits(rig):
-    node = rig.manager
+def cgroup_v2_enforces_limits(rig, node=None):
+    node = node or rig.manager
     node.sh(f"shoal run -d --name limited -m 32m --cpus 0.5 --pids-limit 20 {IMAGE} sleep 1000000")
     # systemd rewrites the root's controllers at a reload.
     node.sh("systemctl daemon-reload")
@@ -26,8 +26,8 @@ def cgroup_v2_enforces_limits(rig):
     node.sh("shoal rm -f limited hungry")
 
 
-def exec_enters_a_container_with_nested_cgroups(rig):
-    node = rig.manager
+def exec_enters_a_container_with_nested_cgroups(rig, node=None):
+    node = node or rig.manager
     nest = "mkdir init && echo $$ >init/cgroup.procs && echo +memory >cgroup.subtree_control && echo ready"
     script = f"cd /sys/fs/cgroup; {nest}; exec sleep 1000000"
     node.sh(f"shoal run -d --name nested --privileged {IMAGE} sh -c '{script}'")
@@ -36,8 +36,8 @@ def exec_enters_a_container_with_nested_cgroups(rig):
     node.sh("shoal rm -f nested")
 
 
-def apparmor_confines_containers_and_allows_unix_sockets(rig):
-    node = rig.manager
+def apparmor_confines_containers_and_allows_unix_sockets(rig, node=None):
+    node = node or rig.manager
     for process in ("1", "self"):
         node.expect(f"shoal exec client cat /proc/{process}/attr/current", "shoal-default (enforce)")
     node.sh("shoal exec -d client syslogd -n -O /dev/null")
@@ -45,6 +45,17 @@ def apparmor_confines_containers_and_allows_unix_sockets(rig):
     mount = f"--rm --cap-add SYS_ADMIN {IMAGE} mount -t tmpfs none /tmp"
     node.rejects(f"shoal run {mount}", "denied")
     node.sh(f"shoal run --security-opt apparmor=unconfined {mount}")
+
+
+def cgroups_and_apparmor_work_on_debian_13(rig):
+    node = rig.worker
+    node.expect("cat /etc/os-release", 'VERSION_ID="13"')
+    node.sh(f"shoal image load -i {rig.download(node, 'base.tar')}")
+    node.sh(f"shoal run -d --name client --init {IMAGE} sleep 1000000")
+    cgroup_v2_enforces_limits(rig, node)
+    exec_enters_a_container_with_nested_cgroups(rig, node)
+    apparmor_confines_containers_and_allows_unix_sockets(rig, node)
+    node.sh("shoal rm -f client")
 
 
 def the_kernels_wireguard_hides_traffic_between_nodes(rig):

@@ -6,6 +6,7 @@ import tempfile
 import time
 from pathlib import Path
 
+import architectures
 import dashboard
 import installation
 import kernel
@@ -22,7 +23,12 @@ SCENARIOS = [
     kernel.cgroup_v2_enforces_limits,
     kernel.exec_enters_a_container_with_nested_cgroups,
     kernel.apparmor_confines_containers_and_allows_unix_sockets,
+    kernel.cgroups_and_apparmor_work_on_debian_13,
     installation.an_upgrade_restarts_the_daemon_and_no_container,
+    architectures.node_add_installs_the_arm64_deb,
+    architectures.an_amd64_image_gets_no_task_on_the_arm64_node,
+    architectures.the_arm64_node_builds_and_serves_an_image,
+    architectures.the_arm64_node_leaves,
     reboots.a_service_writes_to_an_nfs_volume,
     reboots.a_reboot_stops_containers_before_the_network_and_restarts_them,
     neighbors.a_flushed_ruleset_is_restored,
@@ -47,7 +53,9 @@ def run_scenarios(rig):
             scenario(rig)
         except Exception:
             print(f"FAILED; the guests' consoles and journals are in {rig.work}")
-            for guest in rig.guests:
+            for guest in (*rig.guests, rig.arm64):
+                if not guest.qemu:
+                    continue
                 shutil.copy(guest.console, rig.work)
                 (rig.work / f"{guest.name}.journal").write_text(guest.sh("journalctl", check=False))
             raise
@@ -62,7 +70,7 @@ def main(work):
                 guest.power_on()
             run_scenarios(rig)
         finally:
-            for guest in rig.guests:
+            for guest in (*rig.guests, rig.arm64):
                 guest.cut_power()
 
 

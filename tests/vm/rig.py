@@ -1,4 +1,4 @@
-"""Two guests, the files that they get, and the checks that several scenarios share."""
+"""The guests, the files that they get, and the checks that several scenarios share."""
 
 import functools
 import http.server
@@ -20,7 +20,7 @@ class QuietHandler(http.server.SimpleHTTPRequestHandler):
 
 
 class Rig:
-    """The work directory has image/, base.tar, and the packages of two versions in old/ and new/."""
+    """The work directory has images/, base.tar, and packages: two versions in old/ and new/, and arm64/."""
 
     def __init__(self, work, scratch):
         self.work, self.ca = work, scratch / "ca.pem"
@@ -28,8 +28,11 @@ class Rig:
         handler = functools.partial(QuietHandler, directory=work)
         server = http.server.ThreadingHTTPServer((GATEWAY, 8000), handler)
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.guests = [Guest(number, work / "image", scratch) for number in (1, 2)]
-        self.manager, self.worker = self.guests
+        self.manager = Guest(1, work / "images/bookworm-amd64", scratch)
+        self.worker = Guest(2, work / "images/trixie-amd64", scratch)
+        self.guests = [self.manager, self.worker]
+        # It runs only during its own scenarios.
+        self.arm64 = Guest(3, work / "images/trixie-arm64", scratch)
 
     def download(self, guest, pattern):
         """Copies one file of the work directory to a guest, and returns its path there."""
