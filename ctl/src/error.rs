@@ -8,8 +8,9 @@ use crate::{
         cp::CopyFailed,
         exec::ExecFailed,
         image::{SaveError, SourceError},
-        node::AddError,
+        installer::InstallError,
         port_forward::ListenError,
+        swarm::UpgradeError,
     },
     connect::ConnectError,
     contexts::ContextError,
@@ -65,15 +66,18 @@ pub enum CliError {
     /// An archive can't be written.
     #[error(transparent)]
     Save(#[from] SaveError),
-    /// `node add` failed.
+    /// An installation on a host failed.
     #[error("{destination}")]
-    NodeAdd {
-        /// The host, as the user specified it.
+    Install {
+        /// The host as the user specified it, or the node.
         destination: String,
         /// The cause.
         #[source]
-        source: AddError,
+        source: InstallError,
     },
+    /// `swarm upgrade` cannot start or continue.
+    #[error(transparent)]
+    Upgrade(#[from] UpgradeError),
     /// An image cannot be built.
     #[error(transparent)]
     Build(#[from] BuildError),

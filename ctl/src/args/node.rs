@@ -70,10 +70,11 @@ pub struct AddArgs {
     /// Role of a new node: worker or manager [default: worker]
     #[arg(long)]
     pub role: Option<String>,
-    /// Address that a new node advertises to other nodes (ADDRESS[:PORT]) [default: detected by its daemon]
+    /// Address that a new node advertises to other nodes (ADDRESS[:PORT]) [default: behind NAT, that of DESTINATION;
+    /// otherwise detected by its daemon]
     #[arg(long, value_name = "ADDRESS")]
     pub advertise_addr: Option<String>,
-    /// Install this deb or rpm package instead of a copy of this binary; required in a client-only build
+    /// Install this deb, rpm or tarball instead of a copy of this binary; required in a client-only build
     #[arg(long, value_name = "FILE")]
     pub package: Option<PathBuf>,
     /// Install even if the host has the same or a higher version

@@ -6,6 +6,7 @@ pub mod join_token;
 pub mod rebalance;
 
 use clap::{Args, Subcommand};
+use std::path::PathBuf;
 
 /// Subcommands.
 #[derive(Debug, Subcommand)]
@@ -20,6 +21,8 @@ pub enum SwarmCommand {
     Leave(LeaveArgs),
     /// Update cluster settings
     Update(UpdateArgs),
+    /// Upgrade all nodes over ssh, one at a time, or roll such an upgrade back
+    Upgrade(UpgradeArgs),
     /// Unlock a locked manager with the unlock key, read from stdin
     Unlock,
     /// Show or rotate the key that unlocks managers after a restart
@@ -205,6 +208,31 @@ pub struct UpdateArgs {
     /// Return immediately instead of waiting for --encrypt or --rotate-wireguard-keys to complete
     #[arg(short, long)]
     pub detach: bool,
+}
+
+/// Options of `swarm upgrade`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "The command checks every node and creates a backup first. It upgrades the workers, the followers and \
+                        then the leader, and stops at the first failure; run it again to continue. Until --finalize, new \
+                        features stay off, and running it with the previous packages rolls the upgrade back."
+)]
+pub struct UpgradeArgs {
+    /// Directory with the packages and SHA256SUMS of a release
+    #[arg(long, value_name = "DIRECTORY", required_unless_present = "finalize")]
+    pub packages: Option<PathBuf>,
+    /// Each node's ssh destination, as a Go template over 'node inspect'
+    #[arg(long, value_name = "TEMPLATE", default_value = "ssh://root@{{.Status.Addr}}")]
+    pub ssh: String,
+    /// Check every node and print the steps, without changing anything
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Install even on a node that has the same or a higher version, and continue an upgrade despite an outage
+    #[arg(long)]
+    pub force: bool,
+    /// Enable the features of the new version; the upgrade can then no longer be rolled back
+    #[arg(long, conflicts_with_all = ["packages", "force"])]
+    pub finalize: bool,
 }
 
 /// Options of `swarm unlock-key`.

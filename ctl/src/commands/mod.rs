@@ -23,6 +23,7 @@ pub mod exec;
 pub mod image;
 mod inspect;
 mod inspection;
+pub mod installer;
 pub mod job;
 pub mod load_history;
 mod log_search;

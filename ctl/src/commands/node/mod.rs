@@ -14,7 +14,7 @@ mod update;
 
 use super::Session;
 use crate::{args::node::NodeCommand, error::CliError};
-pub use add::AddError;
+pub use add::is_ready;
 
 /// Carries a command out.
 pub async fn run(session: &Session, command: NodeCommand) -> Result<(), CliError> {

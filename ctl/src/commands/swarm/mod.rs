@@ -16,6 +16,9 @@ mod root_settings;
 mod unlock;
 mod unlock_key;
 mod update;
+mod upgrade;
+
+pub use upgrade::UpgradeError;
 
 use super::Session;
 use crate::{
@@ -37,6 +40,7 @@ pub async fn run(session: &Session, command: SwarmCommand) -> Result<(), CliErro
         SwarmCommand::JoinToken(args) => join_token::run(session, args).await,
         SwarmCommand::Leave(args) => leave::run(session, args).await,
         SwarmCommand::Update(args) => update::run(session, args).await,
+        SwarmCommand::Upgrade(args) => Box::pin(upgrade::run(session, args)).await,
         SwarmCommand::Unlock => unlock::run(session).await,
         SwarmCommand::UnlockKey(args) => unlock_key::run(session, args).await,
         SwarmCommand::Rebalance(args) => rebalance::run(session, args).await,

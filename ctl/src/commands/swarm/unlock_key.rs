@@ -33,7 +33,8 @@ pub async fn told(client: &Client) -> Result<String, CliError> {
     Ok(if key.is_empty() { String::new() } else { format!("\n{}", instructions(&key)) })
 }
 
-async fn present(client: &Client) -> Result<String, CliError> {
+/// Returns the unlock key; empty without autolock.
+pub async fn present(client: &Client) -> Result<String, CliError> {
     Ok(client
         .locks()
         .get_unlock_key(GetUnlockKeyRequest {})

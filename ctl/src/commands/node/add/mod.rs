@@ -1,31 +1,32 @@
 //! `node add`: installs Shoal on a host over ssh and joins the host to the cluster.
 
-mod error;
-mod facts;
-mod install;
-mod plan;
-mod shell;
-mod source;
+mod nat;
 
 use super::Session;
 use crate::{
-    args::node::AddArgs, client::Client, commands::cluster_support, connect, error::CliError, host::Host,
-    output::quote, parse::choice,
+    args::node::AddArgs,
+    client::Client,
+    commands::{
+        cluster_support,
+        installer::{Facts, InstallError, Installer, Shell, Source},
+    },
+    error::CliError,
+    host::Host,
+    output::quote,
+    parse::choice,
 };
 use docker_core::words;
-pub use error::AddError;
-use facts::Facts;
-use install::Installer;
 use proto::{
     model::Problems,
     wire::{
-        CreateJoinTokenRequest, GetNodeRequest, ListJoinTokensRequest, Node, NodeState,
+        CheckDataPathRequest, CreateJoinTokenRequest, GetNodeRequest, ListJoinTokensRequest, Node, NodeState,
         RevokeJoinTokenRequest, Role,
     },
 };
-use shell::Shell;
-use source::Source;
-use std::time::{Duration, Instant};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::{Duration, Instant},
+};
 use tonic::{Code, Status};
 
 /// The lifetime of the single-use join token.
@@ -38,6 +39,8 @@ struct Addition<'a> {
     session: &'a Session,
     args: &'a AddArgs,
     role: Option<Role>,
+    /// The host name or address of the ssh destination.
+    name: String,
     client: Client,
     shell: Shell,
 }
@@ -55,8 +58,8 @@ pub async fn run(session: &Session, args: AddArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     // Fails before the host is changed if the user has no access to join tokens.
     client.trust().list_join_tokens(ListJoinTokensRequest {}).await.map_err(CliError::cluster)?;
-    let shell = Shell::open(connect::ssh(user.as_deref(), &name, port)).await.map_err(failed(&args))?;
-    let mut addition = Addition { session, args: &args, role, client, shell };
+    let shell = Shell::over_ssh(user.as_deref(), &name, port).await.map_err(failed(&args))?;
+    let mut addition = Addition { session, args: &args, role, name, client, shell };
     let outcome = addition.run(source).await;
     addition.shell.close().await;
     outcome
@@ -74,28 +77,29 @@ impl Addition<'_> {
             facts: &facts,
             cluster: &cluster,
             printer: &self.session.printer,
-            force: self.args.force,
         };
-        installer.run(source).await.map_err(failed(self.args))?;
+        installer.run(source, self.args.force).await.map_err(failed(self.args))?;
         if facts.node.is_none() {
-            self.join().await?;
+            self.join(&facts).await?;
         }
-        self.wait_until_ready().await
+        let node = self.wait_until_ready().await?;
+        self.check_data_path(&node.id).await?;
+        Ok(self.session.printer.line(&summary(node))?)
     }
 
     async fn probe(&mut self) -> Result<Facts, CliError> {
-        Ok(Facts::parse(&self.shell.run("inspect the host", &["probe"]).await.map_err(failed(self.args))?))
+        self.shell.probe().await.map_err(failed(self.args))
     }
 
     /// Checks that an existing node belongs to this cluster and matches the options.
     async fn check_member(&self, id: &str) -> Result<(), CliError> {
         let node = self.node(id).await.map_err(|status| match status.code() {
-            Code::NotFound => failed(self.args)(AddError::OtherCluster(id.to_owned())),
+            Code::NotFound => failed(self.args)(InstallError::OtherCluster(id.to_owned())),
             _ => CliError::cluster(status),
         })?;
         let role = role_of(&node);
         if self.role.is_some_and(|wanted| wanted != role) {
-            return Err(failed(self.args)(AddError::OtherRole(words::role(role))));
+            return Err(failed(self.args)(InstallError::OtherRole(words::role(role))));
         }
         let addr = node.status.unwrap_or_default().addr;
         if self.args.advertise_addr.as_ref().is_some_and(|wanted| *wanted != addr) {
@@ -107,33 +111,67 @@ impl Addition<'_> {
         Ok(())
     }
 
-    async fn join(&mut self) -> Result<(), CliError> {
+    /// Joins at the first manager that the host can reach.
+    async fn join(&mut self, facts: &Facts) -> Result<(), CliError> {
         let role = self.role.unwrap_or(Role::Worker);
-        let request =
-            CreateJoinTokenRequest { role: role.into(), life_ms: Some(TOKEN_LIFE_MS), uses: Some(1) };
-        let created =
-            self.client.trust().create_join_token(request).await.map_err(CliError::cluster)?.into_inner();
-        let leader = created.manager_addrs.first().map_or("", String::as_str);
-        self.session.printer.note(&format!("Joining the cluster at {leader}"));
-        let advertise = self.args.advertise_addr.as_ref().map(|addr| format!("--advertise-addr={addr}"));
-        let mut step = vec!["join_cluster", &created.token, leader];
-        step.extend(advertise.as_deref());
-        let joined = self.shell.run("join the cluster", &step).await;
-        if let (Err(_), Some(grant)) = (&joined, created.grant) {
-            // If this fails too, the token expires by itself.
-            let _ = self.client.trust().revoke_join_token(RevokeJoinTokenRequest { id: grant.id }).await;
+        let host = tokio::net::lookup_host((self.name.as_str(), 0)).await.into_iter().flatten();
+        let host: Vec<IpAddr> = host.map(|addr| addr.ip()).collect();
+        let (mut errors, mut managers) = (Vec::new(), Vec::new());
+        while errors.len() < managers.len().max(1) {
+            // A failed attempt may have used its token.
+            let request =
+                CreateJoinTokenRequest { role: role.into(), life_ms: Some(TOKEN_LIFE_MS), uses: Some(1) };
+            let created =
+                self.client.trust().create_join_token(request).await.map_err(CliError::cluster)?.into_inner();
+            if managers.is_empty() {
+                managers = created.manager_addrs;
+            }
+            let manager = managers.get(errors.len()).map_or("", String::as_str);
+            self.session.printer.note(&format!("Joining the cluster at {manager}"));
+            let advertise = self.advertise_addr(facts, &host, &managers).await;
+            let advertise = advertise.map(|addr| format!("--advertise-addr={addr}"));
+            let mut step = vec!["join_cluster", &created.token, manager];
+            step.extend(advertise.as_deref());
+            let Err(error) = self.shell.run("join the cluster", &step).await else { return Ok(()) };
+            if let Some(grant) = created.grant {
+                // If this fails too, the token expires by itself.
+                let _ = self.client.trust().revoke_join_token(RevokeJoinTokenRequest { id: grant.id }).await;
+            }
+            let InstallError::Step { output, .. } = error else { return Err(failed(self.args)(error)) };
+            errors.push(output);
+            // A manager that is still catching up stays a member.
+            if self.probe().await?.node.is_some() {
+                break;
+            }
         }
-        joined.map(drop).map_err(failed(self.args))
+        errors.extend(nat::private_managers_hint(&host, &addresses(&managers)));
+        Err(failed(self.args)(InstallError::Join(errors.join("\n"))))
     }
 
-    async fn wait_until_ready(&mut self) -> Result<(), CliError> {
+    /// Returns the address that the new node advertises; `None` leaves it to the daemon.
+    async fn advertise_addr(
+        &mut self,
+        facts: &Facts,
+        host: &[IpAddr],
+        managers: &[String],
+    ) -> Option<String> {
+        if self.args.advertise_addr.is_some() || facts.has_advertise_addr {
+            return self.args.advertise_addr.clone();
+        }
+        let managers = addresses(managers);
+        let source =
+            self.shell.run("find the route", &["source_address", &managers.first()?.to_string()]).await;
+        Some(nat::public_address(host, source.ok()?.parse().ok()?, &managers)?.to_string())
+    }
+
+    async fn wait_until_ready(&mut self) -> Result<Node, CliError> {
         let deadline = Instant::now() + READY_TIMEOUT;
         while Instant::now() < deadline {
             let facts = self.probe().await?;
             match (facts.state.as_deref(), &facts.node) {
-                (Some("locked"), _) => return Err(failed(self.args)(AddError::Locked)),
+                (Some("locked"), _) => return Err(failed(self.args)(InstallError::Locked)),
                 (Some("active"), Some(id)) => match self.node(id).await {
-                    Ok(node) if is_ready(&node) => return Ok(self.session.printer.line(&summary(node))?),
+                    Ok(node) if is_ready(&node) => return Ok(node),
                     Ok(_) => {}
                     // The upgrade may have restarted the daemon that this client was connected to.
                     Err(_) => self.client = self.session.client().await?,
@@ -142,7 +180,38 @@ impl Addition<'_> {
             }
             tokio::time::sleep(READY_POLL).await;
         }
-        Err(failed(self.args)(AddError::NotReady))
+        Err(failed(self.args)(InstallError::NotReady))
+    }
+
+    /// Probes the data path between the node and the others, and fails with the faults and their remedies.
+    async fn check_data_path(&self, id: &str) -> Result<(), CliError> {
+        let request = CheckDataPathRequest { node_id: id.to_owned() };
+        let checked = match self.client.monitoring().check_data_path(request).await {
+            Err(status) if status.code() == Code::Unimplemented => Default::default(),
+            result => result.map_err(CliError::cluster)?.into_inner(),
+        };
+        if let Some(error) = checked.errors.get(id) {
+            return Err(failed(self.args)(InstallError::DataPath(quote::escaped(error))));
+        }
+        let printer = &self.session.printer;
+        for (node, error) in &checked.errors {
+            printer.warning(&format!("cannot check the data path to node {node}: {}", quote::escaped(error)));
+        }
+        let mut observed = health::observe(self.client.channel()).await.map_err(CliError::cluster)?;
+        if checked.nodes.is_empty() && observed.nodes.len() > 1 {
+            printer.warning("the data path was not checked: that needs a current leader, and a current peer of this address family");
+        }
+        observed.signals.nodes = checked.nodes;
+        // Faults of other nodes are not this command's.
+        observed.nodes.retain(|node| {
+            node.id == id
+                || observed.signals.nodes.contains_key(&node.id)
+                || node.manager.as_ref().is_some_and(|it| it.leader)
+        });
+        match health::data_path_faults(&observed).join("\n") {
+            faults if faults.is_empty() => Ok(()),
+            faults => Err(failed(self.args)(InstallError::DataPath(quote::escaped_lines(&faults)))),
+        }
     }
 
     async fn node(&self, id: &str) -> Result<Node, Status> {
@@ -151,15 +220,20 @@ impl Addition<'_> {
 }
 
 /// Returns a function that adds the host to an error.
-fn failed(args: &AddArgs) -> impl Fn(AddError) -> CliError {
-    |source| CliError::NodeAdd { destination: args.destination.clone(), source }
+fn failed(args: &AddArgs) -> impl Fn(InstallError) -> CliError {
+    |source| CliError::Install { destination: args.destination.clone(), source }
+}
+
+fn addresses(managers: &[String]) -> Vec<IpAddr> {
+    managers.iter().filter_map(|addr| Some(addr.parse::<SocketAddr>().ok()?.ip())).collect()
 }
 
 fn role_of(node: &Node) -> Role {
     node.spec.as_ref().map_or(Role::Worker, |spec| spec.role())
 }
 
-fn is_ready(node: &Node) -> bool {
+/// Returns whether a node is ready and, as a manager, in contact with the leader.
+pub fn is_ready(node: &Node) -> bool {
     node.status.as_ref().is_some_and(|status| status.state() == NodeState::Ready)
         && (role_of(node) != Role::Manager || node.manager.as_ref().is_some_and(|manager| manager.reachable))
 }

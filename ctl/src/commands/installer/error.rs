@@ -1,10 +1,10 @@
-//! Errors of `node add`.
+//! Errors of an installation on a remote host.
 
 use std::{io, path::PathBuf};
 
 /// The reason why a host was not added or upgraded.
 #[derive(Debug, thiserror::Error)]
-pub enum AddError {
+pub enum InstallError {
     /// A client-only build has no daemon to copy.
     #[error(
         "this build of shoal is only a client and cannot run a node: specify a deb or rpm with --package"
@@ -14,7 +14,7 @@ pub enum AddError {
     #[error("cannot read `{0}`")]
     Read(PathBuf, #[source] io::Error),
     /// The file of `--package` has another format.
-    #[error("`{0}` is not a package: specify a deb or rpm file with --package")]
+    #[error("`{0}` is not a package: specify a deb, rpm or tarball with --package")]
     NotPackage(PathBuf),
     /// The ssh client cannot be started.
     #[error("cannot run ssh (install an OpenSSH client)")]
@@ -22,6 +22,9 @@ pub enum AddError {
     /// ssh cannot connect or authenticate.
     #[error("cannot log in: check that ssh to this host works")]
     Login,
+    /// The host printed this text instead of starting a shell, as cloud images do for root.
+    #[error("cannot log in; the host responded:\n{0}")]
+    Rejected(String),
     /// sudo is missing, is not allowed, or needs a password.
     #[error("cannot become root: log in as root, or as a user who can run sudo without a password")]
     NotRoot,
@@ -87,6 +90,15 @@ pub enum AddError {
         /// The version of the binary or package.
         offered: String,
     },
+    /// No manager accepted the host.
+    #[error("cannot join the cluster:\n{0}")]
+    Join(String),
+    /// The node is a member, and its probes fail.
+    #[error(
+        "the node is in the cluster, but container traffic fails:\n{0}\nFix that, then check again with this command \
+         or 'shoal status'"
+    )]
+    DataPath(String),
     /// The manager restarted with autolock on.
     #[error("the manager is up to date, but locked: run 'shoal swarm unlock' on the host")]
     Locked,

@@ -1,9 +1,9 @@
 //! Rules that decide whether a build is installed on a host.
 
-use super::{error::AddError, facts::Facts, source::Format};
+use super::{error::InstallError, facts::Facts, source::Format};
 
 /// Rejects a build for another platform. `arch` is the name that Rust, dpkg or rpm uses.
-pub fn check_platform(facts: &Facts, arch: &str) -> Result<(), AddError> {
+pub fn check_platform(facts: &Facts, arch: &str) -> Result<(), InstallError> {
     let machine = match arch {
         "amd64" => "x86_64",
         "arm64" => "aarch64",
@@ -13,34 +13,43 @@ pub fn check_platform(facts: &Facts, arch: &str) -> Result<(), AddError> {
     if facts.platform == build {
         Ok(())
     } else {
-        Err(AddError::Platform { host: facts.platform.clone(), build })
+        Err(InstallError::Platform { host: facts.platform.clone(), build })
     }
 }
 
 /// Decides whether to install a build. `offered` is a binary's version line, or `shoal VERSION` for a package.
-pub fn needs_install(facts: &Facts, format: Format, offered: &str, force: bool) -> Result<bool, AddError> {
-    let is_package = format != Format::Binary;
+pub fn needs_install(
+    facts: &Facts,
+    format: Format,
+    offered: &str,
+    force: bool,
+) -> Result<bool, InstallError> {
+    let is_package = format.is_package();
     let uses_package = is_package || facts.packaged.is_some();
     // Next to a package, a unit in /etc alone is the administrator's override.
     if uses_package && facts.local.is_some() {
-        return Err(AddError::Shadowed);
+        return Err(InstallError::Shadowed);
     }
-    let package = facts.package.as_ref().filter(|_| is_package);
-    let Some(installed) = package.or(facts.packaged.as_ref()).or(facts.local.as_ref()) else {
-        return Ok(true);
-    };
+    let Some(installed) = facts.version(format) else { return Ok(true) };
     if installed == offered && !force {
         Ok(!uses_package && !facts.has_local_unit)
     } else if uses_package && !is_package {
-        Err(AddError::Packaged(installed.clone()))
+        Err(InstallError::Packaged(installed.to_owned()))
     } else if force || is_upgrade(installed, offered) {
         Ok(true)
     } else {
-        Err(AddError::NotNewer { installed: installed.clone(), offered: offered.to_owned() })
+        Err(InstallError::NotNewer { installed: installed.to_owned(), offered: offered.to_owned() })
     }
 }
 
-fn is_upgrade(installed: &str, offered: &str) -> bool {
+/// Returns whether a build lies between the one before an upgrade that is not final, and the installed one.
+pub fn is_rollback(facts: &Facts, format: Format, offered: &str) -> bool {
+    let is_reversible = |before: &str| before == offered || is_upgrade(before, offered);
+    facts.version(format) != Some(offered) && facts.held_from.as_deref().is_some_and(is_reversible)
+}
+
+/// Returns whether `offered` is a higher version.
+pub fn is_upgrade(installed: &str, offered: &str) -> bool {
     rank(installed).zip(rank(offered)).is_some_and(|(installed, offered)| installed < offered)
 }
 
@@ -60,7 +69,7 @@ mod tests {
 
     const OFFERED: &str = "shoal 0.2.0 (abc)";
 
-    fn decide(probe: &str, format: Format, force: bool) -> Result<bool, AddError> {
+    fn decide(probe: &str, format: Format, force: bool) -> Result<bool, InstallError> {
         needs_install(&Facts::parse(probe), format, OFFERED, force)
     }
 
@@ -80,7 +89,7 @@ mod tests {
     fn a_possible_downgrade_needs_force() {
         for probe in ["local=shoal 0.10.0 (abc)", "local=shoal 0.2.0 (def)", "local="] {
             assert!(
-                matches!(decide(probe, Format::Binary, false), Err(AddError::NotNewer { .. })),
+                matches!(decide(probe, Format::Binary, false), Err(InstallError::NotNewer { .. })),
                 "{probe}"
             );
             assert!(decide(probe, Format::Binary, true).unwrap());
@@ -97,9 +106,24 @@ mod tests {
     }
 
     #[test]
+    fn an_upgrade_can_be_rolled_back_until_it_is_final_and_no_further_than_its_start() {
+        let installed = "packaged=shoal 0.3.0 (cc)\npackage=shoal 0.3.0.30.gcc";
+        let held = Facts::parse(&format!("{installed}\nheld_from=shoal 0.1.0.20.gbb"));
+        let offers = ["shoal 0.1.0.19.gaa", "shoal 0.1.0.20.gbb", "shoal 0.2.0.25.gdd", "shoal 0.3.0.30.gcc"];
+        assert_eq!(
+            offers.map(|offered| is_rollback(&held, Format::Deb, offered)),
+            [false, true, true, false]
+        );
+        assert!(!is_rollback(&Facts::parse(installed), Format::Deb, offers[1]));
+    }
+
+    #[test]
     fn a_package_is_never_shadowed() {
-        assert!(matches!(decide("packaged=shoal 0.1.0", Format::Binary, true), Err(AddError::Packaged(_))));
-        assert!(matches!(decide("local=shoal 0.1.0", Format::Rpm, true), Err(AddError::Shadowed)));
+        assert!(matches!(
+            decide("packaged=shoal 0.1.0", Format::Binary, true),
+            Err(InstallError::Packaged(_))
+        ));
+        assert!(matches!(decide("local=shoal 0.1.0", Format::Rpm, true), Err(InstallError::Shadowed)));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The state of the remote host, as the `probe` step prints it.
 
+use super::source::Format;
+
 /// Facts about a host.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Facts {
@@ -15,6 +17,14 @@ pub struct Facts {
     pub packaged: Option<String>,
     /// `shoal VERSION` with the version of the installed package, which includes the commit time.
     pub package: Option<String>,
+    /// Whether rpm, not dpkg, has installed it.
+    pub is_rpm: bool,
+    /// Whether the daemon runs a binary that has been replaced.
+    pub is_stale: bool,
+    /// The version before an upgrade that is not final, as [`Facts::version`] returned it.
+    pub held_from: Option<String>,
+    /// Whether the configuration file sets `advertise-addr`.
+    pub has_advertise_addr: bool,
     /// The daemon's cluster state, such as `active`, if it responds.
     pub state: Option<String>,
     /// The node ID, if the host is in a cluster.
@@ -35,9 +45,33 @@ impl Facts {
             local: version("local="),
             packaged: version("packaged="),
             package: value("package="),
+            is_rpm: exists("rpm="),
+            is_stale: exists("stale="),
+            held_from: version("held_from="),
+            has_advertise_addr: value("advertise_addr=").is_some(),
             state: value("state="),
             node: value("node="),
         }
+    }
+
+    /// Returns the installed version, in the form that compares with a build of this format.
+    pub fn version(&self, format: Format) -> Option<&str> {
+        let package = self.package.as_ref().filter(|_| format.is_package());
+        package.or(self.packaged.as_ref()).or(self.local.as_ref()).map(String::as_str)
+    }
+
+    /// Returns the format that replaces the present installation.
+    pub fn format(&self) -> Format {
+        match (&self.packaged, self.is_rpm) {
+            (None, _) => Format::Tar,
+            (Some(_), true) => Format::Rpm,
+            (Some(_), false) => Format::Deb,
+        }
+    }
+
+    /// Returns whether the daemon responds, and runs the installed binary.
+    pub fn runs_installed_binary(&self) -> bool {
+        self.state.is_some() && !self.is_stale
     }
 }
 
