@@ -8,8 +8,11 @@ from rig import IMAGE, Rig, curl
 ARM64_IMAGE = "busybox:arm64"
 # The image records the architecture of its builder.
 DOCKERFILE = """ARG BASE
-FROM $BASE
+FROM $BASE AS build
 RUN ["busybox", "sh", "-c", "busybox mkdir /www && busybox uname -m >/www/index.html"]
+FROM scratch AS page
+COPY --from=build /www /
+FROM build
 CMD ["busybox", "httpd", "-f", "-h", "/www"]
 """
 
@@ -54,6 +57,18 @@ def the_arm64_node_builds_and_serves_an_image(rig: Rig) -> None:
     for guest in (node, rig.arm64):
         assert eventually(curl, f"http://{guest.address}:9191/") == "aarch64"
     assert nodes_of(rig, "mixed_web") == {"node3"}
+
+
+def a_build_runs_on_a_node_of_its_platform(rig: Rig) -> None:
+    """Both workers match the constraint and both builds have one stack, so only the platforms differ."""
+    node = rig.manager
+    node.sh("shoal swarm update --build-constraint node.role==worker")
+    for options, machine in (
+        (f"--build-arg BASE={IMAGE}", "x86_64"),
+        (f"--build-arg BASE={ARM64_IMAGE} --platform linux/arm64", "aarch64"),
+    ):
+        node.sh(f"shoal build --stack mixed --no-cache --target page --output {machine} {options} mixed")
+        assert node.sh(f"cat {machine}/index.html") == machine
 
 
 def the_arm64_node_leaves(rig: Rig) -> None:

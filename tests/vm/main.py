@@ -28,6 +28,7 @@ SCENARIOS = [
     architectures.node_add_installs_the_arm64_deb,
     architectures.an_amd64_image_gets_no_task_on_the_arm64_node,
     architectures.the_arm64_node_builds_and_serves_an_image,
+    architectures.a_build_runs_on_a_node_of_its_platform,
     architectures.the_arm64_node_leaves,
     reboots.a_service_writes_to_an_nfs_volume,
     reboots.a_reboot_stops_containers_before_the_network_and_restarts_them,

@@ -96,10 +96,10 @@ impl Requester {
         Ok(stack.map(String::from).unwrap_or_default())
     }
 
-    /// Returns the node that builds for a stack, or `None` for the receiving node.
-    pub(super) fn builder_for(&self, stack: &str) -> Result<Option<RemoteBuilder>, Status> {
+    /// Returns the node that builds for a stack, or `None` for the receiving node. `platform` may be empty.
+    pub(super) fn builder_for(&self, stack: &str, platform: &str) -> Result<Option<RemoteBuilder>, Status> {
         let (Some(state), Some(receiver)) = (&self.state, self.receiver) else { return Ok(None) };
-        let id = placement::select(state, receiver, stack)
+        let id = placement::select(state, receiver, stack, platform)
             .map_err(|error| Status::failed_precondition(error.to_string()))?;
         let other = state.node(id).filter(|_| id != receiver);
         Ok(other.map(|node| RemoteBuilder { id, hostname: placement::hostname(node) }))

@@ -65,7 +65,7 @@ impl BuildsService {
             return Ok((requester, None));
         }
         requester.use_cluster(&self.node).await?;
-        let remote = requester.builder_for(stack)?;
+        let remote = requester.builder_for(stack, "")?;
         Ok((requester, remote))
     }
 }
@@ -199,7 +199,7 @@ impl Build {
             }
         }
         requester.check_entitlements(&node, &mut options).await?;
-        let remote = requester.builder_for(&options.stack)?;
+        let remote = requester.builder_for(&options.stack, &options.platform)?;
         let mut objects = vec![describe(&node, "build", &options.stack, remote.as_ref())];
         objects.extend(names.audited());
         objects.extend(options.entitlements.iter().map(|name| format!("entitlement {name}")));

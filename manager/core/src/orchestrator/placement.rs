@@ -3,7 +3,7 @@
 
 use crate::orchestrator::taints;
 use proto::model::{
-    Comparison, Constraint, MountKind, Node, NodeDescription, ServiceSpec, TaskSpec,
+    Comparison, Constraint, MountKind, Node, NodeDescription, Platform, ServiceSpec, TaskSpec,
     cluster::{INGRESS_LEVEL, VOLUMES_LEVEL},
     comparison::number,
     constraint::NodeKey,
@@ -40,12 +40,16 @@ pub fn needs_upgrade(node: &Node, spec: &ServiceSpec) -> bool {
 
 /// Whether the node runs one of the image's platforms. A node whose agent never registered may run any.
 pub fn has_platform(node: &Node, spec: &TaskSpec) -> bool {
-    let runs_one = |node: &NodeDescription| {
+    spec.platforms.is_empty() || spec.platforms.iter().any(|platform| runs_platform(node, platform))
+}
+
+/// Whether the node runs the platform's binaries. A node whose agent never registered may run any.
+pub fn runs_platform(node: &Node, platform: &Platform) -> bool {
+    node.description.as_ref().is_none_or(|node: &NodeDescription| {
         let mut architectures =
             compatible_architectures(&node.arch).iter().copied().chain([node.arch.as_str()]);
-        architectures.any(|arch| spec.platforms.iter().any(|platform| platform.fits(&node.os, arch)))
-    };
-    spec.platforms.is_empty() || node.description.as_ref().is_none_or(runs_one)
+        architectures.any(|arch| platform.fits(&node.os, arch))
+    })
 }
 
 /// Returns the 32-bit architectures, with their aliases, that a node runs in addition to its own.
