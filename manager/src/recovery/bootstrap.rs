@@ -38,7 +38,7 @@ mod tests {
 
     #[test]
     fn a_cluster_has_an_ingress_network_that_keeps_clear_of_its_first_node() {
-        for (addr, subnet) in [("192.0.2.1", "10.0.0.0/24"), ("10.0.0.9", "10.0.1.0/24")] {
+        for (addr, subnet) in [("192.0.2.1", "10.0.0.0/24"), ("10.0.0.9", "10.1.0.0/24")] {
             let node = testing::node(1).data_path(addr).build();
             let mut state = State::default();
             state.apply(&founding(testing::cluster(), node)).unwrap();

@@ -92,6 +92,7 @@ mod run;
 mod run_attached;
 mod runtimes;
 mod secrets;
+mod servers;
 mod service;
 mod shop;
 mod soak;

@@ -126,8 +126,10 @@ fn a_small_path_names_both_nodes_and_the_setting() {
 
 #[test]
 fn a_node_of_another_address_family_has_no_data_path() {
-    let found =
-        problems(|it| it.nodes[3].description.as_mut().unwrap().data_path_addr = "2001:db8::4".into());
+    let found = problems(|it| {
+        it.nodes[0].manager.as_mut().unwrap().addr = "10.0.0.1:2377".into();
+        it.nodes[3].status.as_mut().unwrap().addr = "2001:db8::4".into();
+    });
     assert!(matches!(&found[..], [it] if it.contains("2001:db8::4 is not an IPv4 address")), "{found:?}");
 }
 

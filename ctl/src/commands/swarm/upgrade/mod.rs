@@ -29,7 +29,7 @@ use proto::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-const STOPPED: &str = "The upgrade has stopped, and no other node was restarted. Run the command again to continue, or with \
+const STOPPED: &str = "The upgrade has stopped, and no further node is restarted. Run the command again to continue, or with \
                        the previous packages to roll back.";
 
 /// One run of the command.

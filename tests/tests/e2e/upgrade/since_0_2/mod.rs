@@ -1,5 +1,7 @@
 //! Upgrades with the features that 0.1 lacks: routes, certificates, encryption, builds and Docker Compose.
 
+mod over_ssh;
+
 use super::{cli, level, restart};
 use crate::{
     docker_builds::build_clients,
@@ -52,7 +54,7 @@ fn observe(cluster: &TestCluster, client: &Client) -> Result<Observed> {
 fn deploy(cluster: &TestCluster, released: &Path, ca: &Authority) -> Result<()> {
     cluster.load_example("1")?;
     fs::create_dir(cluster.dir().join("shop"))?;
-    fs::write(cluster.dir().join("shop/compose.yaml"), include_str!("stack.yaml"))?;
+    fs::write(cluster.dir().join("shop/compose.yaml"), include_str!("../stack.yaml"))?;
     fs::write(cluster.dir().join("tls.pem"), ca.issue(WEB_HOST, 1, DAY)?.bundle())?;
     let settings = "swarm update --encrypt --edge-constraint node.platform.os==linux";
     for line in [settings, "secret create tls tls.pem", DEPLOY] {
@@ -128,7 +130,7 @@ fn a_stack_with_a_split_volume_and_binds_keeps_its_tasks_and_gets_a_warning() ->
     // The released version needs the project on every node.
     let project = cluster.shared_dir("data")?;
     let file = project.join("compose.yaml").display().to_string();
-    fs::write(&file, include_str!("data.yaml"))?;
+    fs::write(&file, include_str!("../data.yaml"))?;
     fs::write(project.join("site.conf"), "before\n")?;
     cli(&cluster, &released, &format!("stack deploy -c {file} data"))?;
     for service in SERVICES {
