@@ -52,15 +52,22 @@ class Bed(Cluster):
 
     def process(self, service):
         """A process of the service's only task."""
+        return self.processes(service)[0]
+
+    def processes(self, service: str) -> list[int]:
+        """Returns all processes of the service's only task."""
         [(task, _)] = self.running(service)
+        pids = []
         for path in glob.glob("/proc/[0-9]*/cgroup"):
             try:
                 with open(path, encoding="ascii") as file:
                     if task in file.read():
-                        return int(path.split("/")[2])
+                        pids.append(int(path.split("/")[2]))
             except OSError:
                 continue
-        raise RuntimeError(f"task {task} of {service} has no process")
+        if not pids:
+            raise RuntimeError(f"task {task} of {service} has no process")
+        return pids
 
     def beside(self, service, *command, timeout):
         """Runs a command of this machine where the service's only task is, and returns what it prints."""

@@ -3,6 +3,7 @@
 import datetime
 from dataclasses import dataclass
 
+from network_loads import LOADS
 from report import facts, figure, with_spread
 
 
@@ -37,10 +38,10 @@ def ways(kind, words):
     )
 
 
-def proxies(title, unit, name, goal=""):
-    """Returns the rows that compare a route with Caddy and with Traefik."""
-    return tuple(Row(f"{title}, compared with {peer}", unit, f"{name}: Shoal", f"{name}: {peer}", goal=goal)
-                 for peer in ("Caddy", "Traefik"))
+def proxies(title, unit, name, goal="", nginx_goal=""):
+    """Returns the rows that compare a route with each other proxy."""
+    return tuple(Row(f"{title}, compared with {peer}", unit, f"{name}: Shoal", f"{name}: {peer}", goal=target)
+                 for peer, target in (("Caddy", goal), ("Traefik", goal), ("nginx", nginx_goal)))
 
 
 ROWS = (
@@ -54,9 +55,9 @@ ROWS = (
     *(Row(f"a new task's server begins -> answers through the {way}", "ms", f"first: {way}", goal="<= 100")
       for way in ("service's address on another node", "published port of m1", "published port of w1",
                   "published port of w2")),
-    *proxies("HTTPS route: throughput", REQUESTS, "https requests", ">= 1.5"),
-    *proxies("HTTPS route: p99 latency", "ms", "https p99"),
-    *proxies("HTTPS route: the proxy's CPU time per request", "µs", "https CPU"),
+    *(row for load in LOADS for row in proxies(f"route, {load}: throughput", REQUESTS, f"{load} requests", ">= 1.5", ">= 1")),
+    *(row for load in LOADS for row in proxies(f"route, {load}: the proxy's CPU time per request", "µs", f"{load} CPU")),
+    *proxies("route, HTTP/1.1: p99 latency", "ms", "HTTP/1.1 p99"),
     *proxies("idle proxy: private memory", "MiB", "https idle memory", "< 10 MiB"),
     *proxies("idle proxy after the load: private memory", "MiB", "https memory after load"),
     Row("encrypted overlay, one TCP connection, compared with VXLAN over wireguard-go", "Gbit/s", "encrypted overlay",
