@@ -28,7 +28,7 @@ const POLL_DELAY: Duration = Duration::from_millis(100);
 const POLL_DELAY_MAX: Duration = Duration::from_secs(5);
 /// The longest `Retry-After` that is honored between two polls.
 const POLL_RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
-/// The total of those delays after which an attempt fails and frees its slot. The next one continues the order.
+/// The total time of the polls and their delays after which an attempt fails and frees its slot. The next one continues the order.
 const POLL_TIME_MAX: Duration = Duration::from_secs(120);
 /// The number of such attempts after which the order counts as stuck, and is replaced.
 const STUCK_ATTEMPTS: u32 = 5;
@@ -138,8 +138,10 @@ impl Attempt<'_> {
             let pause =
                 delay.max(self.session.transport.retry_after().unwrap_or_default().min(POLL_RETRY_AFTER_MAX));
             sleep(pause).await;
-            (delay, waited) = ((delay * 2).min(POLL_DELAY_MAX), waited + pause);
+            let sent = self.context.leader.now();
             order.refresh().await.map_err(|error| self.failure("read the order", &error))?;
+            waited += pause + self.context.leader.now().since(sent);
+            delay = (delay * 2).min(POLL_DELAY_MAX);
         }
     }
 

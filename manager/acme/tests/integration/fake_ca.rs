@@ -47,6 +47,8 @@ pub struct Data {
     pub lagging: Vec<&'static str>,
     /// Rejects orders for any name as unauthorized.
     pub denies_orders: bool,
+    /// Keeps the first order pending. Each poll of it takes a minute on the cluster's clock.
+    pub stalls_first_order: bool,
     pub requests: usize,
     pub accounts: Vec<Account>,
     pub orders: Vec<Order>,
@@ -68,6 +70,7 @@ pub struct Order {
     status: &'static str,
     /// The polls since the validation. The second one has its result.
     polls: u32,
+    is_stalled: bool,
     chain: String,
 }
 
@@ -214,6 +217,7 @@ impl Server {
             host,
             status: "pending",
             polls: 0,
+            is_stalled: data.stalls_first_order && index == 0,
             chain: String::new(),
         });
         let created = reply(201, self.describe(&data.orders[index], index));
@@ -231,6 +235,10 @@ impl Server {
         let Some(order) = data.orders.get_mut(index) else { return reply(404, "") };
         let token = data.token.map_or_else(|| format!("token-{index}"), str::to_owned);
         match resource {
+            "order" if order.is_stalled => {
+                self.cluster.advance(std::time::Duration::from_secs(60));
+                reply(200, self.describe(order, index))
+            }
             "order" => {
                 order.polls += u32::from(order.validation.is_some());
                 order.status = match (order.status, order.validation) {
@@ -285,8 +293,11 @@ impl Server {
         let name = if kind == ChallengeKind::Http { "http-01" } else { "tls-alpn-01" };
         let url = format!("{}/{name}/{index}", self.base);
         let mut challenge = json!({"type": name, "url": url, "token": token, "status": "pending"});
-        if order.status == "invalid" && order.validation == Some((kind, false)) {
-            challenge["status"] = json!("invalid");
+        if order.is_stalled && order.validation == Some((kind, true)) {
+            challenge["status"] = json!("processing");
+        }
+        if order.validation == Some((kind, false)) {
+            challenge["status"] = json!(if order.status == "invalid" { "invalid" } else { "processing" });
             challenge["error"] =
                 json!({"type": "urn:ietf:params:acme:error:connection", "detail": "timed out"});
         }

@@ -148,3 +148,31 @@ async fn a_404_from_a_lagging_replica_is_retried_within_the_order() {
     }))
     .await;
 }
+
+#[tokio::test]
+async fn an_order_that_stays_pending_is_replaced_after_five_attempts() {
+    let (cluster, ca) = setup().await;
+    ca.data().stalls_first_order = true;
+    for attempt in 1..=5 {
+        cluster.run_until(|| cluster.record(SHOP).failure.is_some_and(|it| it.count == attempt)).await;
+        let record = cluster.record(SHOP);
+        assert_eq!(record.failure.unwrap().error, "the CA has not completed the order within 120 s");
+        assert_eq!((ca.data().orders.len(), record.order.is_some()), (1, attempt < 5));
+        cluster.advance(HOUR);
+    }
+    cluster.run_until_issued(SHOP).await;
+    assert_eq!(ca.data().orders.len(), 2);
+}
+
+#[tokio::test]
+async fn a_validation_that_the_ca_keeps_retrying_is_reported_and_the_other_challenge_is_tried() {
+    let (cluster, ca) = setup().await;
+    ca.data().stalls_first_order = true;
+    ca.data().is_port_80_closed = true;
+    cluster.run_until(|| cluster.record(SHOP).failure.is_some()).await;
+    let error = cluster.record(SHOP).failure.unwrap().error;
+    assert!(error.contains("by HTTP-01: timed out"), "{error}");
+    cluster.advance(HOUR);
+    cluster.run_until_issued(SHOP).await;
+    assert_eq!(ca.data().orders[1].validation, Some((ChallengeKind::TlsAlpn, true)));
+}
