@@ -10,19 +10,31 @@ use crate::{
     params::Params,
     slots::Slots,
 };
-use hyper::{Method, StatusCode};
-use std::net::{IpAddr, Ipv6Addr};
+use hyper::{HeaderMap, Method, StatusCode};
+use std::{
+    net::{IpAddr, Ipv6Addr},
+    time::Duration,
+};
+use tokio::time::timeout;
 use tonic::Status;
 
 pub const PATH: &str = "/login";
 const LOGINS_MAX: usize = 8;
+const SESSION_CHECK_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The logins in progress in this process, by client.
 static LOGINS: Slots<IpAddr> = Slots::new(LOGINS_MAX);
 
-/// Shows the form. Only a POST uses up a code, so link previews cannot.
-pub fn show(mode: &Mode, query: &Params) -> Response {
+/// Shows the form, or redirects a user who is logged in. Only a POST uses up a code, so link previews cannot.
+pub async fn show(mode: &Mode, headers: &HeaderMap, query: &Params) -> Response {
     let next = destination(query.get("next"));
+    // A link may be for another user. The cookie of a removed user is still valid, and would redirect in a loop.
+    if query.get("code").is_empty()
+        && let Some(session) = mode.session(headers)
+        && matches!(timeout(SESSION_CHECK_TIMEOUT, session.connect()).await, Ok(Ok(_)))
+    {
+        return Response::redirect(&format!("{}{next}", mode.base()));
+    }
     Response::html(Login { host: mode.host(), code: query.get("code"), next: &next, error: None }.view())
 }
 

@@ -22,6 +22,9 @@ use tonic::{Code, Status};
 /// The time after which a page is sent without data, which its stream then delivers.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// One year, without `includeSubDomains`: other hosts may have routes with `tls=off`.
+const HSTS: &str = "max-age=31536000";
+
 pub async fn handle(server: Server, mut request: Request) -> hyper::Response<Body> {
     if let Err(reason) = guard::check(server.mode.host(), request.method(), request.headers()) {
         return Response::bytes(TEXT, reason).status(StatusCode::FORBIDDEN).0;
@@ -34,7 +37,11 @@ pub async fn handle(server: Server, mut request: Request) -> hyper::Response<Bod
         }
         Err(error) => Response::bytes(TEXT, api::describe(&error).to_owned()).failed(&error),
     };
-    response.0
+    if server.mode.host().is_some() {
+        response.header("strict-transport-security", HSTS).0
+    } else {
+        response.0
+    }
 }
 
 async fn route(server: &Server, request: &mut Request) -> Result<Response, Status> {
@@ -46,7 +53,11 @@ async fn route(server: &Server, request: &mut Request) -> Result<Response, Statu
     let (uri, mode) = (request.uri().clone(), &server.mode);
     let params = Params::parse(uri.query().unwrap_or_default().as_bytes());
     if uri.path() == login::PATH {
-        return if is_post { login::submit(mode, request).await } else { Ok(login::show(mode, &params)) };
+        return if is_post {
+            login::submit(mode, request).await
+        } else {
+            Ok(login::show(mode, request.headers(), &params).await)
+        };
     }
     if let Some(asset) = assets::find(uri.path()) {
         return Ok(asset);

@@ -20,6 +20,9 @@ fn users_reach_the_dashboard_through_the_proxy_of_a_worker() -> Result<()> {
         let cookie = log_in(&client, &format!("token={token}"))?.context("the token was rejected")?;
         let nodes = page(&cookie, "/nodes")?;
         ensure!(nodes.status == 200 && nodes.body.contains("w1"), "{nodes:?}");
+        ensure!(nodes.header("strict-transport-security") == Some("max-age=31536000"), "{nodes:?}");
+        let login = page(&cookie, "/login?next=nodes")?;
+        ensure!(login.header("location") == Some("/nodes"), "{login:?}");
         let users = page(&cookie, "/users")?;
         ensure!(users.status == 403, "{users:?}");
 
@@ -39,6 +42,8 @@ fn users_reach_the_dashboard_through_the_proxy_of_a_worker() -> Result<()> {
         shoal(&cluster, "user rm vera")?;
         let nodes = page(&cookie, "/nodes")?;
         ensure!(nodes.header("location").is_some_and(|to| to.starts_with("/login")), "{nodes:?}");
+        let login = page(&cookie, "/login?next=nodes")?;
+        ensure!(login.status == 200, "{login:?}");
 
         shoal(&cluster, "swarm update --dashboard none")?;
         cluster
