@@ -47,7 +47,7 @@ pub struct MemberArgs {
     /// Listen address for cluster traffic (ADDRESS[:PORT]) [default: 0.0.0.0:2377]
     #[arg(long, value_name = "ADDRESS")]
     pub listen_addr: Option<String>,
-    /// Address for container traffic from other nodes [default: the advertised address]
+    /// Address for container traffic from other nodes [default: the advertised address of a manager, or the one that a worker connects from]
     #[arg(long, value_name = "ADDRESS")]
     pub data_path_addr: Option<String>,
     /// Scheduling availability of this node: active, pause or drain
