@@ -141,6 +141,30 @@ async fn a_new_published_image_that_replaces_no_task_is_warned_of() {
 }
 
 #[tokio::test]
+async fn a_router_keeps_the_port_of_its_image_while_the_registry_is_down() {
+    let fake = Fake::start(script());
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("a.yml").display().to_string();
+    std::fs::write(&file, "services: {web: {image: 'app:1', labels: ['traefik.http.routers.a.tls=true']}}")
+        .unwrap();
+    for (exposed, warning, expected) in
+        [("53/udp 80/tcp", "", Some("80/tcp")), ("", "the registry is down", Some("80/tcp")), ("", "", None)]
+    {
+        fake.script().resolved = Some(ResolveImageResponse {
+            reference: "app:1".into(),
+            exposed_ports: exposed.split_whitespace().map(str::to_owned).collect(),
+            warning: warning.into(),
+            ..Default::default()
+        });
+        fake.shoal(&["stack", "deploy", "--detach", "-c", &file, "shop"]).await;
+        let mut script = fake.script();
+        let spec = script.applied.pop().unwrap().spec.unwrap().services.remove(0).spec.unwrap();
+        assert_eq!(spec.labels.get("shoal.image-ports").map(String::as_str), expected, "{warning}");
+        script.service.spec = Some(spec);
+    }
+}
+
+#[tokio::test]
 async fn an_image_that_can_not_be_pinned_is_warned_of_once_whatever_number_of_services_has_it() {
     let warning = "image app:1 was loaded from an archive".to_owned();
     let resolved = ResolveImageResponse { reference: "app:1".into(), warning, ..Default::default() };

@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The service label with the comma-separated ports of Compose's `expose`, for routers without a port.
 pub const EXPOSED_PORTS_LABEL: &str = "shoal.exposed-ports";
 
+/// The service label with the comma-separated ports of the image's `EXPOSE`, for services without a TCP port of their own.
+pub const IMAGE_PORTS_LABEL: &str = "shoal.image-ports";
+
 /// The options of a router, service or middleware, by lowercase key such as `tls.certresolver`.
 pub(super) type Options<'a> = BTreeMap<String, &'a str>;
 
@@ -49,13 +52,16 @@ impl<'a> Labels<'a> {
                 .extend(container.routers.keys().filter(|name| !labels.routers.contains_key(*name)));
         }
         let published = spec.ports.iter().filter(|port| port.protocol == PortProtocol::Tcp);
-        let exposed = spec.labels.get(EXPOSED_PORTS_LABEL).into_iter().flat_map(|ports| list(ports));
-        let exposed = exposed.filter_map(|port| port.trim_end_matches("/tcp").parse::<u16>().ok());
-        Self {
-            ports: published.map(|port| port.target.get()).chain(exposed).collect(),
-            is_extended,
-            ..labels
+        let labeled = |key: &str| {
+            let ports = spec.labels.get(key).into_iter().flat_map(|ports| list(ports));
+            ports.filter_map(|port| port.trim_end_matches("/tcp").parse::<u16>().ok())
+        };
+        let mut ports: BTreeSet<u16> =
+            published.map(|port| port.target.get()).chain(labeled(EXPOSED_PORTS_LABEL)).collect();
+        if ports.is_empty() {
+            ports.extend(labeled(IMAGE_PORTS_LABEL));
         }
+        Self { ports, is_extended, ..labels }
     }
 
     fn read(labels: &'a BTreeMap<String, String>) -> Self {

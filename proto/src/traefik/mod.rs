@@ -11,7 +11,7 @@ mod rule;
 #[cfg(test)]
 mod tests;
 
-pub use labels::{EXPOSED_PORTS_LABEL, has_routers};
+pub use labels::{EXPOSED_PORTS_LABEL, IMAGE_PORTS_LABEL, has_routers};
 
 use crate::{
     convert::shown,

@@ -275,3 +275,16 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn the_only_port_of_the_image_is_the_default_unless_the_service_exposes_one() {
+    let port = |labels: &[(&str, &str)]| {
+        let mut spec = service(&[SHOP]);
+        spec.labels.remove("traefik.http.services.web.loadbalancer.server.port");
+        spec.labels.extend(labels.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())));
+        translate(&spec).routes.first().and_then(Route::port).map(NonZeroU16::get)
+    };
+    assert_eq!(port(&[(IMAGE_PORTS_LABEL, "80/tcp")]), Some(80));
+    assert_eq!(port(&[(IMAGE_PORTS_LABEL, "22/tcp,80/tcp")]), None);
+    assert_eq!(port(&[(IMAGE_PORTS_LABEL, "22/tcp,80/tcp"), (EXPOSED_PORTS_LABEL, "81")]), Some(81));
+}

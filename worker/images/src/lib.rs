@@ -46,7 +46,10 @@ pub use disk::layers::LayerError;
 pub use disk::room::Room;
 pub use load::{LoadCheck, LoadError, Loaded};
 pub use pull::certs_dir::CertsDirError;
-pub use pull::lookup::{RemoteImage, declared_platforms, log_in, look_up, look_up_news, plugin_config};
+pub use pull::lookup::{
+    RemoteImage, declared_platforms, declared_ports, log_in, look_up, look_up_news, look_up_ports,
+    plugin_config,
+};
 pub use pull::progress::{LayerProgress, LayerState, PullProgress};
 pub use pull::push::{PushState, PushStep, Pushed};
 pub use pull::request_error::{ConnectionFailure, RequestError};

@@ -4,7 +4,7 @@
 
 use crate::{
     distribution::catalog::Actor,
-    images::{self, catalog_lookup, cluster_push, resolve},
+    images::{self, catalog_lookup, cluster_push, exposed_ports, resolve},
     node::Node,
 };
 use manager::caller::{Caller, caller_of};
@@ -102,6 +102,11 @@ impl manager_images_server::ManagerImages for ManagerImagesService {
             return Err(Status::permission_denied(denied.to_string()));
         }
         let store = self.0.distribution.images().await?;
+        if request.ports_only {
+            let request =
+                wire::ResolveImageRequest { cluster_only: request.cluster_only || !may_query, ..request };
+            return exposed_ports::read(&self.0, store, request, &reference).await.map(Response::new);
+        }
         // A user of a stack cannot replace an image that other stacks may use.
         let resolved = match catalog_lookup::resolve(&self.0, store, &request, &reference, denied.is_none())
             .await?

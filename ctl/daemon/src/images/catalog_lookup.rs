@@ -15,7 +15,7 @@ use proto::{
 use tonic::Status;
 use worker_images::{Digest, ImageStore, Reference, RemoteImage, declared_platforms};
 
-/// The maximum size of a manifest or config that is read for its platforms, in bytes.
+/// The maximum size of a manifest or config that is read for its platforms or ports, in bytes.
 const DOCUMENT_BYTES_MAX: u64 = 4 << 20;
 
 /// Returns the cluster's state if this node is a manager and the cluster has a catalog. Without a leader it may be stale.
@@ -146,7 +146,11 @@ pub(crate) async fn describe(
 }
 
 /// Reads a manifest or config, from another node if necessary.
-async fn read_document(node: &Node, state: &State, digest: &ContentDigest) -> Result<Vec<u8>, String> {
+pub(super) async fn read_document(
+    node: &Node,
+    state: &State,
+    digest: &ContentDigest,
+) -> Result<Vec<u8>, String> {
     let size = state.catalog().blobs.get(digest).map_or(0, |blob| blob.size);
     if size > DOCUMENT_BYTES_MAX {
         return Err(format!("its manifest or config {digest} is larger than 4 MiB"));

@@ -4,6 +4,7 @@ pub(crate) mod archives;
 pub(crate) mod catalog_lookup;
 pub(crate) mod cluster_push;
 pub(crate) mod events;
+pub(crate) mod exposed_ports;
 pub(crate) mod lookup;
 pub(crate) mod prefetch;
 pub(crate) mod push;

@@ -2,7 +2,7 @@
 //! and verifies credentials.
 
 use crate::{
-    images::{catalog_lookup, lookup::platforms_of, of_store, registries::Registries},
+    images::{catalog_lookup, exposed_ports, lookup::platforms_of, of_store, registries::Registries},
     node::Node,
 };
 use proto::{
@@ -15,7 +15,7 @@ use tonic::Status;
 use worker_images::{BasicAuth, ImageStore, PullError, Reference, RemoteImage, log_in};
 
 /// Timeout for resolving a tag, which takes up to five requests over several new TLS connections.
-const RESOLVE_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const RESOLVE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for verifying credentials.
 const LOGIN_PATIENCE: Duration = Duration::from_secs(30);
 
@@ -30,6 +30,9 @@ pub async fn resolve(
     let Ok(reference) = asked.parse::<Reference>() else {
         return Ok(ResolveImageResponse { reference: asked, ..Default::default() });
     };
+    if request.ports_only {
+        return exposed_ports::read(node, store, request, &reference).await;
+    }
     match catalog_lookup::resolve(node, store, &request, &reference, true).await? {
         Some(resolved) => Ok(resolved),
         None => at_registry(node, store, request, &reference).await,

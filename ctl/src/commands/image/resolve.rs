@@ -34,6 +34,23 @@ pub async fn in_cluster(client: &Client, image: &str) -> ResolveImageResponse {
     send(client, image, ResolveImageRequest { cluster_only: true, ..Default::default() }).await
 }
 
+/// Returns the exposed ports of an image, or `None` if it cannot be read. `may_query` allows requests to its registry.
+pub async fn exposed_ports(
+    client: &Client,
+    image: &str,
+    login: Option<&RegistryLogin>,
+    may_query: bool,
+) -> Option<Vec<String>> {
+    let request = ResolveImageRequest {
+        registry_login: login.cloned(),
+        cluster_only: !may_query,
+        ports_only: true,
+        ..Default::default()
+    };
+    let response = send(client, image, request).await;
+    response.warning.is_empty().then_some(response.exposed_ports)
+}
+
 async fn send(client: &Client, image: &str, options: ResolveImageRequest) -> ResolveImageResponse {
     let request = ResolveImageRequest { reference: image.to_owned(), pin_all: true, ..options };
     let resolved = match client.manager_images() {

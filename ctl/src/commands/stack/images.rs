@@ -1,6 +1,6 @@
 //! The images of a stack's services, pinned to what their names stand for.
 
-use super::{Session, project::Read};
+use super::{Session, image_ports, project::Read};
 use crate::{
     client::Client,
     commands::image::resolve::{apply, image_of, in_cluster, resolve},
@@ -104,6 +104,11 @@ pub async fn pin(
     warnings.extend(choice.apply(spec, &answers).into_iter().map(|resolved| resolved.warning));
     let republished = answers.into_iter().filter(|(_, resolved)| resolved.replaces_published);
     pre_start::share_images(spec, &read.loaded.project);
+    for service in spec.services.iter_mut().filter_map(|service| service.spec.as_mut()) {
+        let deployed = choice.present.get(&service.name).and_then(|deployed| deployed.spec.as_ref());
+        let login = logins.get(&service.name);
+        image_ports::label(client, service, deployed, login, !matches!(when, ResolveImage::Never)).await;
+    }
     Ok(Pinned {
         services: choice.present.into_values().filter_map(|service| service.spec).collect(),
         republished: republished.map(|(image, _)| image).collect(),

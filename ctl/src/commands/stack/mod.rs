@@ -8,6 +8,7 @@ mod diff;
 mod files;
 mod git;
 mod history;
+mod image_ports;
 mod images;
 mod left_over;
 mod logs;

@@ -37,6 +37,7 @@ fn traefik_labels_and_the_registry_are_served_on_request() -> Result<()> {
         await_output(&cluster, "route ls", &["Traefik router admin is not served", "login"])?;
         client.expect_no_certificate("admin.test")?;
 
+        check_image_ports(&cluster, &client)?;
         check_registry(&cluster, &client)?;
 
         shoal(&cluster, "swarm update --traefik-labels=false")?;
@@ -47,6 +48,33 @@ fn traefik_labels_and_the_registry_are_served_on_request() -> Result<()> {
         })
     })?;
     cluster.finish()
+}
+
+/// Checks that a router without a port uses the `EXPOSE` of a loaded image, and of a built one.
+fn check_image_ports(cluster: &TestCluster, client: &Client<'_>) -> Result<()> {
+    let archive = cluster.dir().join("exposing.tar");
+    images::busybox(&archive, "exposing:1", json!({"ExposedPorts": {"81/tcp": {}, "53/udp": {}}}))?;
+    shoal(cluster, &format!("image load -i {}", archive.display()))?;
+    fs::create_dir(cluster.dir().join("ports"))?;
+    write(cluster, "ports/Dockerfile", "FROM exposing:1\nENV BUILT=1\n")?;
+    let service = |name: &str, key: &str, source: &str| {
+        json!({
+            key: source,
+            "command": "busybox httpd -f -p 81 -h /etc",
+            "stop_signal": "SIGKILL",
+            "labels": ["traefik.enable=true", format!("traefik.http.routers.{name}.rule=Host(`{name}.test`)")],
+        })
+    };
+    let services =
+        json!({"loaded": service("loaded", "image", "exposing:1"), "built": service("built", "build", ".")});
+    write(cluster, "ports/compose.yaml", &json!({"services": services}).to_string())?;
+    shoal(
+        cluster,
+        &format!("stack deploy --detach -c {}/ports/compose.yaml ports", cluster.dir().display()),
+    )?;
+    client.await_status("https://loaded.test/hostname", 200)?;
+    client.await_status("https://built.test/hostname", 200)?;
+    shoal(cluster, "stack rm ports").map(drop)
 }
 
 /// Checks that skopeo can push and pull through the proxy, and that every request needs a user.

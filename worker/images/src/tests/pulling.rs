@@ -11,7 +11,7 @@ use super::archives::{Layer, Packing, TestImage, descriptor, foreign, index, var
 use super::registry::{Lie, Registry};
 use crate::{
     BasicAuth, Digest, ImageStore, LayerState, Platform, PullError, PullNames, PullOptions, PullProgress,
-    Reference, RetryPolicy, list_tags, look_up, look_up_news,
+    Reference, RetryPolicy, list_tags, look_up, look_up_news, look_up_ports,
 };
 
 async fn store() -> (TempDir, ImageStore) {
@@ -350,6 +350,24 @@ async fn what_is_no_image_is_refused() {
     registry.push_manifest("1", chart.to_string().into_bytes());
     let error = pull_error(&store, &registry.reference("chart:1")).await;
     assert!(matches!(&*error, PullError::Document { .. }), "{error:?}");
+}
+
+#[tokio::test]
+async fn exposed_ports_are_read_through_an_index_without_any_layer() {
+    let registry = Registry::start().await;
+    let (attestation, mut app) = (image("attestation"), image("app"));
+    let mut config: serde_json::Value = serde_json::from_slice(&app.config).unwrap();
+    config["config"]["ExposedPorts"] = json!({"80/tcp": {}});
+    app.config = config.to_string().into_bytes();
+    registry.push("app", &app);
+    let unknown = Platform { os: "unknown".to_owned(), ..foreign("unknown") };
+    registry.push_manifest(
+        "1",
+        index(&[variant(&attestation, &unknown), variant(&app, &Platform::of_this_node())]),
+    );
+    let ports = look_up_ports(&registry.reference("team/app:1"), &anonymous()).await.unwrap();
+    assert_eq!(ports, ["80/tcp".to_owned()].into());
+    assert_eq!(registry.requests_for_blobs(), 1, "only the config");
 }
 
 #[tokio::test]

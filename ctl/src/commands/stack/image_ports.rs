@@ -1,0 +1,49 @@
+//! Passes the `EXPOSE` of images to the translation of Traefik's labels.
+
+use crate::{client::Client, commands::image::resolve};
+use proto::{
+    traefik::{EXPOSED_PORTS_LABEL, IMAGE_PORTS_LABEL},
+    wire::{RegistryLogin, ServiceSpec},
+};
+
+/// Two ports already rule out a default, and a range can have thousands.
+const PORTS_MAX: usize = 8;
+
+/// Labels a service with the TCP ports of its image, if its routers need a default port.
+///
+/// If the image cannot be read, the service keeps the ports of `deployed`, so that a registry outage removes no route.
+pub async fn label(
+    client: &Client,
+    spec: &mut ServiceSpec,
+    deployed: Option<&ServiceSpec>,
+    login: Option<&RegistryLogin>,
+    may_query: bool,
+) {
+    if !needs_default_port(spec) {
+        return;
+    }
+    let image = resolve::image_of(spec);
+    let is_pinned = image.contains('@');
+    let mut ports = deployed.and_then(|deployed| deployed.labels.get(IMAGE_PORTS_LABEL)).cloned();
+    let is_current = ports.is_some() && is_pinned && deployed.map(resolve::image_of) == Some(image);
+    // Without a digest, the registry has failed, must not be queried, or may have another image than the nodes.
+    if !is_current
+        && let Some(mut exposed) = resolve::exposed_ports(client, image, login, may_query && is_pinned).await
+    {
+        exposed.retain(|port| port.trim_end_matches("/tcp").parse::<u16>().is_ok());
+        exposed.truncate(PORTS_MAX);
+        ports = (!exposed.is_empty()).then(|| exposed.join(","));
+    }
+    spec.labels.extend(ports.map(|ports| (IMAGE_PORTS_LABEL.to_owned(), ports)));
+}
+
+fn needs_default_port(spec: &ServiceSpec) -> bool {
+    let container = spec.task.iter().flat_map(|task| &task.container).flat_map(|it| it.labels.keys());
+    let keys: Vec<String> = spec.labels.keys().chain(container).map(|key| key.to_ascii_lowercase()).collect();
+    let is_port = |key: &String| {
+        key.starts_with("traefik.http.services.") && key.ends_with(".loadbalancer.server.port")
+    };
+    keys.iter().any(|key| key.starts_with("traefik.http.routers."))
+        && !keys.iter().any(is_port)
+        && !spec.labels.contains_key(EXPOSED_PORTS_LABEL)
+}
