@@ -130,10 +130,7 @@ impl Attempt<'_> {
                 OrderStatus::Invalid => return Err(self.explain_invalid(&mut order).await),
             }
             if waited >= POLL_TIME_MAX {
-                return Err(match rejection {
-                    Some(rejection) => rejection,
-                    None => self.explain_stuck(&mut order).await,
-                });
+                return Err(self.explain_stuck(&mut order, rejection).await);
             }
             let pause =
                 delay.max(self.session.transport.retry_after().unwrap_or_default().min(POLL_RETRY_AFTER_MAX));
@@ -281,12 +278,17 @@ impl Attempt<'_> {
     }
 
     /// Returns the failure for an order that has not completed. A CA may keep retrying a validation that fails (RFC 8555, 8.2).
-    async fn explain_stuck(&self, order: &mut Order) -> Stop {
+    ///
+    /// The challenge's error precedes `rejection`: a CA that validates at once returns that error from the request too.
+    async fn explain_stuck(&self, order: &mut Order, rejection: Option<Stop>) -> Stop {
         if order.state().status == OrderStatus::Pending
             && let Some(Ok(authorization)) = order.authorizations().next().await
             && let Some(error) = validation_error(self.host(), &authorization.challenges)
         {
             return Stop::failed(FailureKind::Validation, error);
+        }
+        if let Some(rejection) = rejection {
+            return rejection;
         }
         let attempts = self.record.current.failure.as_ref().map_or(0, |failure| failure.count) + 1;
         let error = format!("the CA has not completed the order within {} s", POLL_TIME_MAX.as_secs());
