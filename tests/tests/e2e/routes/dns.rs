@@ -55,7 +55,8 @@ fn check_wildcard(cluster: &TestCluster, bind: &Bind, pebble: &Pebble) -> Result
 
     let client = Client::new(cluster, &pebble.root_pem)?;
     client.await_status("https://pr-1.apps.shop.example/", 200)?;
-    client.expect("--http2 -H Host:pr-2.apps.shop.example https://pr-1.apps.shop.example/", 200, &[])?;
+    // The restarted node may have forwarded that request, while its own proxy does not have the certificate yet.
+    client.await_status("--http2 -H Host:pr-2.apps.shop.example https://pr-1.apps.shop.example/", 200)?;
     let issued = pebble.issued()?;
     ensure!(issued.len() == 1, "pebble has issued {issued:?}");
 
