@@ -120,9 +120,10 @@ fn the_example_runs_across_providers_without_hairpin_once_the_path_is_fixed() ->
     site.router.sh("nft flush chain ip cloud firewall")?;
     one.wait_for(STATUS, 0, &["2 of 2 managers"])?;
 
-    // Jumbo frames on the links, and a path of 1500 bytes that drops larger packets silently.
+    // Jumbo frames on the links, and a path of 1500 bytes that drops larger packets silently. A veth would pass a batch of
+    // small segments as one large packet, which the rule would drop too.
     for (machine, link) in [(one, "eth0"), (two, "eth0"), (&site.router, "one"), (&site.router, "two")] {
-        machine.sh(&format!("ip link set {link} mtu 9001"))?;
+        machine.sh(&format!("ip link set {link} mtu 9001 gso_max_segs 1"))?;
     }
     site.router.sh("nft add rule ip cloud firewall meta l4proto udp meta length gt 1500 drop")?;
     let limited = ["loses large packets to ", "shoal swarm update --data-path-mtu 1500"];
