@@ -1,7 +1,11 @@
 //! Tracks the cluster's current leader, as seen from this manager.
 
 use crate::consensus::raft::{AddressBook, Contacts, Dial, Latencies, Member, Network, Raft, RaftId};
-use manager_core::{cluster::latency::no_leader_message, liveness::LATE, state::State};
+use manager_core::{
+    cluster::latency::{ROUND_TRIP_MAX, no_leader_message},
+    liveness::LATE,
+    state::State,
+};
 use openraft::{ServerState, metrics::RaftServerMetrics};
 use proto::{
     error_detail::StatusExt,
@@ -213,6 +217,11 @@ impl Leadership {
         })?;
         *kept = Some((member.clone(), channel.clone()));
         Ok(channel)
+    }
+
+    /// Returns whether a quorum responds, but with a latency for which Raft's timeouts are not extended.
+    pub fn has_slow_quorum(&self) -> bool {
+        self.latencies.allowance() >= ROUND_TRIP_MAX && self.reaches_majority()
     }
 
     /// Returns the error for a request that found no leader with a quorum.

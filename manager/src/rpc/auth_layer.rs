@@ -27,7 +27,11 @@ use manager_core::{
     state::{ObjectId, State},
 };
 use pki::PeerInfo;
-use proto::model::{NodeId, Role, User};
+use proto::{
+    error_detail::StatusExt,
+    model::{NodeId, Role, User},
+    wire::ErrorReason,
+};
 use std::{
     future::Future,
     pin::Pin,
@@ -167,6 +171,13 @@ impl AuthLayer {
         request.extensions_mut().insert(caller);
         let answered = self.services.oneshot(request).await.map_err(|never| -> Status { match never {} })?;
         drop((begun, held));
+        // Heartbeats keep a distant leader in its role although its quorum checks time out, so no change is coming.
+        if Status::from_header_map(answered.headers())
+            .is_some_and(|it| it.reason() == ErrorReason::LeaderChanging)
+            && self.leadership.has_slow_quorum()
+        {
+            return Err(self.leadership.no_leader());
+        }
         Ok(match caller.kind {
             CallerKind::Person(proof) if rule.who != Who::Anyone => {
                 while_known(answered, proof, self.store.watch())

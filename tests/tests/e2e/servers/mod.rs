@@ -226,7 +226,8 @@ fn managers_500_ms_apart_join_and_fail_over_and_a_longer_delay_is_named() -> Res
     // `wait` closes stdin.
     delaying.wait()?;
     let mut delaying = delay("1.3")?;
-    let error = two.wait_for("shoal secret ls", 1, &["round-trip latency to 10.0.3.10:2377 is"]);
+    // Either one leads, and the manager that reports the error names the other.
+    let error = two.wait_for("shoal secret ls", 1, &["round-trip latency to 10.0."]);
     delaying.wait()?;
     // Leaving must not wait for the others.
     site.router.sh("ip route replace unreachable default table 7")?;
