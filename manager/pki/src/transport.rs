@@ -30,7 +30,8 @@ use tonic::transport::{Channel, Endpoint, Uri};
 
 /// The default TCP port of a node's cluster API.
 pub const DEFAULT_PORT: u16 = 2377;
-/// A node that does not take a connection in this time counts as unreachable.
+/// The timeout of the TCP handshake, and again of the TLS handshake. Each takes a round trip, so a link on which keepalives
+/// succeed can also reconnect.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// A silent connection is probed this often, so that one cut without a word is noticed.
 const KEEPALIVE_PERIOD: Duration = Duration::from_secs(2);
@@ -184,8 +185,7 @@ pub async fn open_as_person(addr: &str, material: &Material) -> io::Result<Perso
     };
     let config = material.client_config().map_err(|error| unusable(&error))?;
     let name = ServerName::try_from(MANAGER_NAME).map_err(|error| unusable(&error))?;
-    let connected = tokio::time::timeout(CONNECT_TIME_MAX, connect(addr, name, Arc::new(config)));
-    let stream = connected.await.unwrap_or_else(|_| Err(silent()))?;
+    let stream = connect(addr, name, Arc::new(config)).await?;
     let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
     let is_outdated = shown.map(issuer_key_id_of) != Some(issuer_key_id(&material.cert_pem));
     Ok(PersonConnection { stream: Explained(stream), is_outdated })
@@ -240,9 +240,7 @@ fn dial(addr: &str, peer: Peer, trust: Trust, period: Duration) -> Result<Channe
     let connect = tower::service_fn(move |_: Uri| {
         let (addr, name, trust) = (trust.destination(&addr, peer), name.clone(), trust.clone());
         async move {
-            let connected =
-                tokio::time::timeout(CONNECT_TIME_MAX, connect(&addr, name, trust.config())).await;
-            let stream = connected.map_err(|_| silent())??;
+            let stream = connect(&addr, name, trust.config()).await?;
             have_kernel_probe(stream.get_ref().0, silence, answer)?;
             io::Result::Ok(TokioIo::new(CoalescingStream::new(Explained(stream))))
         }
@@ -270,8 +268,10 @@ pub fn endpoint(uri: Uri) -> Endpoint {
         .initial_connection_window_size(CONNECTION_WINDOW)
 }
 
-fn silent() -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, format!("connection timed out after {CONNECT_TIME_MAX:?}"))
+async fn with_timeout<T>(handshake: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    tokio::time::timeout(CONNECT_TIME_MAX, handshake).await.map_err(|_| {
+        io::Error::new(io::ErrorKind::TimedOut, format!("connection timed out after {CONNECT_TIME_MAX:?}"))
+    })?
 }
 
 /// Resolves `HOST:PORT`, IPv4 first. A worker's data path takes the family of its connection, and clusters prefer IPv4.
@@ -286,13 +286,15 @@ pub(crate) async fn connect(
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let stream = TcpStream::connect(resolve(addr).await?.as_slice()).await?;
+    let stream = with_timeout(async { TcpStream::connect(resolve(addr).await?.as_slice()).await }).await?;
     stream.set_nodelay(true)?;
-    TlsConnector::from(config).connect(name, stream).await.map_err(|error| match error.get_ref() {
-        Some(cause) if matches!(cause.downcast_ref(), Some(rustls::Error::InvalidMessage(_))) => {
-            io::Error::new(io::ErrorKind::InvalidData, "the peer is not a shoal manager")
+    with_timeout(TlsConnector::from(config).connect(name, stream)).await.map_err(|error| {
+        match error.get_ref() {
+            Some(cause) if matches!(cause.downcast_ref(), Some(rustls::Error::InvalidMessage(_))) => {
+                io::Error::new(io::ErrorKind::InvalidData, "the peer is not a shoal manager")
+            }
+            _ => explain(error),
         }
-        _ => explain(error),
     })
 }
 

@@ -47,6 +47,7 @@ pub struct Leadership {
     addresses: AddressBook,
     dial: Arc<dyn Dial>,
     contacts: Contacts,
+    incoming: Contacts,
     latencies: Latencies,
     /// The channel to the last leader, kept so that calls share one connection.
     channel: Arc<Mutex<Option<(Member, Channel)>>>,
@@ -57,13 +58,14 @@ pub struct Leadership {
 impl Leadership {
     /// Follows the group of this manager.
     pub fn new(raft: Raft, me: RaftId, network: &Network) -> Self {
-        let Network { dial, addresses, contacts, latencies, .. } = network.clone();
+        let Network { dial, addresses, contacts, incoming, latencies, .. } = network.clone();
         Self {
             raft,
             me,
             addresses,
             dial,
             contacts,
+            incoming,
             latencies,
             channel: Arc::default(),
             calls: Arc::default(),
@@ -229,11 +231,15 @@ impl Leadership {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow();
         let members = metrics.membership_config.membership();
-        let mut round_trips = self.latencies.responding();
-        round_trips.insert(self.me, Duration::ZERO);
+        let responding = self.latencies.responding();
         let voter = |id: RaftId| {
             let member = self.addresses.find(id).or_else(|| members.get_node(&id).cloned());
-            (member.map_or_else(|| id.to_string(), |it| it.addr), round_trips.get(&id).copied())
+            // A follower sends no RPCs while it receives heartbeats.
+            let estimate = self.latencies.estimate(id);
+            let is_running = id == self.me
+                || responding.contains_key(&id)
+                || self.incoming.within(id, REACHABLE_TIME + estimate);
+            (member.map_or_else(|| id.to_string(), |it| it.addr), is_running.then_some(estimate))
         };
         let voters: Vec<_> = members.voter_ids().map(voter).collect();
         if voters.is_empty() {

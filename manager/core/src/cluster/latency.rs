@@ -38,9 +38,9 @@ pub fn no_leader_message(voters: &[(String, Option<Duration>)]) -> String {
     let responding: Vec<_> = voters.iter().filter_map(|(addr, time)| Some(((*time)?, addr))).collect();
     match responding.iter().max().filter(|_| responding.len() >= quorum) {
         Some((slowest, addr)) if *slowest > ROUND_TRIP_INCLUDED => format!(
-            "the cluster has no leader, although a quorum of its managers responds: the round-trip latency to \
-             {addr} is {} ms, and Raft supports {} ms. Try again; if it persists, reduce the latency or the load \
-             of the managers. Services keep running in the meantime",
+            "the cluster has no leader that responds in time, although a quorum of its managers is running: the \
+             round-trip latency to {addr} is {} ms, and Raft supports {} ms. Try again; if it persists, reduce \
+             the latency or the load of the managers. Services keep running in the meantime",
             slowest.as_millis(),
             ROUND_TRIP_SUPPORTED.as_millis()
         ),

@@ -34,6 +34,11 @@ impl Latencies {
         recent.map(|(id, (_, round_trips))| (*id, round_trips.estimate())).collect()
     }
 
+    /// Returns the last known round-trip time to a manager, or zero.
+    pub fn estimate(&self, id: RaftId) -> Duration {
+        self.lock().get(&id).map_or(Duration::ZERO, |(_, it)| it.estimate())
+    }
+
     /// Returns the allowance for one round trip to the most distant of them.
     pub fn allowance(&self) -> Duration {
         allowance(self.responding().into_values().max().unwrap_or_default())
@@ -41,7 +46,7 @@ impl Latencies {
 
     /// Extends the timeout of an RPC to one manager.
     pub fn extend_for(&self, id: RaftId, timeout: Duration) -> Duration {
-        timeout + 2 * allowance(self.lock().get(&id).map_or(Duration::ZERO, |(_, it)| it.estimate()))
+        timeout + 2 * allowance(self.estimate(id))
     }
 
     /// Extends the timeout of an RPC to any manager. Opening a stream takes a second round trip.

@@ -52,6 +52,8 @@ pub struct Network {
     pub addresses: AddressBook,
     /// When they last answered.
     pub contacts: Contacts,
+    /// When they last sent an RPC to this manager.
+    pub incoming: Contacts,
     /// Their round-trip times.
     pub latencies: Latencies,
     /// What they have promised.
@@ -74,6 +76,7 @@ impl Network {
             dial: Arc::new(dial),
             addresses,
             contacts: Contacts::default(),
+            incoming: Contacts::default(),
             latencies: Latencies::default(),
             promises: Promises::default(),
             synced: None,

@@ -194,13 +194,17 @@ impl RaftService {
         Ok(node)
     }
 
-    /// Whether a node may speak for this member.
+    /// Checks that a node may send RPCs as this member, and records that the member is running.
     fn check(&self, node: NodeId, speaker: Option<RaftId>) -> Result<(), Status> {
         if speaker == Some(0) {
             return Err(Status::invalid_argument("the message has no sender Raft ID"));
         }
         let incarnation = speaker.and_then(|id| incarnation_of(node, id));
-        fence::check(&self.store.latest(), node, incarnation).map_err(refused)
+        fence::check(&self.store.latest(), node, incarnation).map_err(refused)?;
+        if let Some(id) = speaker.filter(|_| incarnation.is_some()) {
+            self.voter.network.incoming.answered(id);
+        }
+        Ok(())
     }
 
     /// Refuses entries, which come again and again.

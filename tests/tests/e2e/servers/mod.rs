@@ -226,8 +226,10 @@ fn managers_500_ms_apart_join_and_fail_over_and_a_longer_delay_is_named() -> Res
     // `wait` closes stdin.
     delaying.wait()?;
     let mut delaying = delay("1.3")?;
-    // Either one leads, and the manager that reports the error names the other.
-    let error = two.wait_for("shoal secret ls", 1, &["round-trip latency to 10.0."]);
+    // A follower may relay the error of the leader, which names the follower.
+    let error = [two, three]
+        .iter()
+        .try_for_each(|it| it.wait_for("shoal secret ls", 1, &["round-trip latency to 10.0."]));
     delaying.wait()?;
     // Leaving must not wait for the others.
     site.router.sh("ip route replace unreachable default table 7")?;
