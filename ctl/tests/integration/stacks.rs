@@ -156,7 +156,8 @@ async fn a_router_keeps_the_port_of_its_image_while_the_registry_is_down() {
             warning: warning.into(),
             ..Default::default()
         });
-        fake.shoal(&["stack", "deploy", "--detach", "-c", &file, "shop"]).await;
+        let Ran { stderr, .. } = fake.shoal(&["stack", "deploy", "--detach", "-c", &file, "shop"]).await;
+        assert_eq!(stderr.contains("is down), so its routers keep 80/tcp"), !warning.is_empty(), "{stderr}");
         let mut script = fake.script();
         let spec = script.applied.pop().unwrap().spec.unwrap().services.remove(0).spec.unwrap();
         assert_eq!(spec.labels.get("shoal.image-ports").map(String::as_str), expected, "{warning}");

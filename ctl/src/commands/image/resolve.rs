@@ -34,31 +34,39 @@ pub async fn in_cluster(client: &Client, image: &str) -> ResolveImageResponse {
     send(client, image, ResolveImageRequest { cluster_only: true, ..Default::default() }).await
 }
 
-/// Returns the exposed ports of an image, or `None` if it cannot be read. `may_query` allows requests to its registry.
+/// Returns the exposed ports of an image, or why it cannot be read. `may_query` allows requests to its registry.
 pub async fn exposed_ports(
     client: &Client,
     image: &str,
     login: Option<&RegistryLogin>,
     may_query: bool,
-) -> Option<Vec<String>> {
+) -> Result<Vec<String>, String> {
     let request = ResolveImageRequest {
         registry_login: login.cloned(),
         cluster_only: !may_query,
         ports_only: true,
         ..Default::default()
     };
-    let response = send(client, image, request).await;
-    response.warning.is_empty().then_some(response.exposed_ports)
+    let response = call(client, image, request).await.map_err(|status| status.message().to_owned())?;
+    if response.warning.is_empty() { Ok(response.exposed_ports) } else { Err(response.warning) }
 }
 
-async fn send(client: &Client, image: &str, options: ResolveImageRequest) -> ResolveImageResponse {
+async fn call(
+    client: &Client,
+    image: &str,
+    options: ResolveImageRequest,
+) -> Result<ResolveImageResponse, tonic::Status> {
     let request = ResolveImageRequest { reference: image.to_owned(), pin_all: true, ..options };
     let resolved = match client.manager_images() {
         Some(mut manager) => manager.resolve_image(request).await,
         None => client.node().resolve_image(request).await,
     };
-    let warning = match resolved {
-        Ok(resolved) => return resolved.into_inner(),
+    Ok(resolved?.into_inner())
+}
+
+async fn send(client: &Client, image: &str, options: ResolveImageRequest) -> ResolveImageResponse {
+    let warning = match call(client, image, options).await {
+        Ok(resolved) => return resolved,
         // The daemon is older.
         Err(status) if status.code() == Code::Unimplemented && client.manager_images().is_none() => {
             String::new()

@@ -11,30 +11,46 @@ const PORTS_MAX: usize = 8;
 
 /// Labels a service with the TCP ports of its image, if its routers need a default port.
 ///
-/// If the image cannot be read, the service keeps the ports of `deployed`, so that a registry outage removes no route.
+/// Returns a warning if the image cannot be read. The service then keeps the ports of `deployed`, so that a registry outage
+/// removes no route.
 pub async fn label(
     client: &Client,
     spec: &mut ServiceSpec,
     deployed: Option<&ServiceSpec>,
     login: Option<&RegistryLogin>,
     may_query: bool,
-) {
+) -> Option<String> {
     if !needs_default_port(spec) {
-        return;
+        return None;
     }
     let image = resolve::image_of(spec);
     let is_pinned = image.contains('@');
     let mut ports = deployed.and_then(|deployed| deployed.labels.get(IMAGE_PORTS_LABEL)).cloned();
     let is_current = ports.is_some() && is_pinned && deployed.map(resolve::image_of) == Some(image);
     // Without a digest, the registry has failed, must not be queried, or may have another image than the nodes.
-    if !is_current
-        && let Some(mut exposed) = resolve::exposed_ports(client, image, login, may_query && is_pinned).await
-    {
-        exposed.retain(|port| port.trim_end_matches("/tcp").parse::<u16>().is_ok());
-        exposed.truncate(PORTS_MAX);
-        ports = (!exposed.is_empty()).then(|| exposed.join(","));
+    let may_query = may_query && is_pinned;
+    let mut warning = None;
+    if !is_current {
+        match resolve::exposed_ports(client, image, login, may_query).await {
+            Ok(mut exposed) => {
+                exposed.retain(|port| port.trim_end_matches("/tcp").parse::<u16>().is_ok());
+                exposed.truncate(PORTS_MAX);
+                ports = (!exposed.is_empty()).then(|| exposed.join(","));
+            }
+            Err(cause) => {
+                let result = ports
+                    .as_ref()
+                    .map_or_else(|| "have no default port".to_owned(), |it| format!("keep {it}"));
+                warning = Some(format!(
+                    "service {}: cannot read the exposed ports of image {image} ({cause}), so its routers {result}: \
+                     set the label traefik.http.services.NAME.loadbalancer.server.port",
+                    spec.name,
+                ));
+            }
+        }
     }
     spec.labels.extend(ports.map(|ports| (IMAGE_PORTS_LABEL.to_owned(), ports)));
+    warning
 }
 
 fn needs_default_port(spec: &ServiceSpec) -> bool {

@@ -107,7 +107,8 @@ pub async fn pin(
     for service in spec.services.iter_mut().filter_map(|service| service.spec.as_mut()) {
         let deployed = choice.present.get(&service.name).and_then(|deployed| deployed.spec.as_ref());
         let login = logins.get(&service.name);
-        image_ports::label(client, service, deployed, login, !matches!(when, ResolveImage::Never)).await;
+        let may_query = !matches!(when, ResolveImage::Never);
+        warnings.extend(image_ports::label(client, service, deployed, login, may_query).await);
     }
     Ok(Pinned {
         services: choice.present.into_values().filter_map(|service| service.spec).collect(),
