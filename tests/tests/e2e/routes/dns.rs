@@ -55,14 +55,15 @@ fn check_wildcard(cluster: &TestCluster, bind: &Bind, pebble: &Pebble) -> Result
 
     let client = Client::new(cluster, &pebble.root_pem)?;
     client.await_status("https://pr-1.apps.shop.example/", 200)?;
-    // The restarted node may have forwarded that request, while its own proxy does not have the certificate yet.
-    client.await_status("--http2 -H Host:pr-2.apps.shop.example https://pr-1.apps.shop.example/", 200)?;
     let issued = pebble.issued()?;
     ensure!(issued.len() == 1, "pebble has issued {issued:?}");
 
     // A CNAME delegates the challenge of a zone that the cluster cannot change.
     shoal(cluster, "service update -d --route-add other.example:8080,tls=dns web")?;
+    await_output(cluster, "status", &["3 of 3 proxies"])?;
     client.await_status("https://other.example/", 200)?;
+    // The restarted node's proxy has caught up by now.
+    client.expect("--http2 -H Host:pr-2.apps.shop.example https://pr-1.apps.shop.example/", 200, &[])?;
     await_records(cluster, bind, "TXT", "other.delegated.shop.example", &[])?;
     rejected(cluster, "dns zone rm shop.example", "--acme-wildcard needs it")
 }
