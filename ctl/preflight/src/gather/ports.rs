@@ -32,9 +32,10 @@ pub fn bound(listen_port: u16, data_path: DataPathPorts, survey: &Survey) -> Res
     found
         .retain(|(_, entry)| [listen_port, data_path.vxlan, data_path.public()].contains(&entry.addr.port()));
     let holders = if found.is_empty() { BTreeMap::new() } else { holders(&found) };
+    let is_member = holders.values().any(|holder| matches!(holder, Holder::Process { is_daemon: true, .. }));
     let holder = |protocol: Protocol, entry: Entry| match holders.get(&entry.inode) {
         Some(holder) => holder.clone(),
-        None => unowned(protocol, entry, data_path, survey),
+        None => unowned(protocol, entry, data_path, survey, is_member),
     };
     let bound = |(protocol, entry): (Protocol, Entry)| Bound {
         protocol,
@@ -45,14 +46,22 @@ pub fn bound(listen_port: u16, data_path: DataPathPorts, survey: &Survey) -> Res
 }
 
 /// Attributes a socket that no visible process has open. The socket of a VXLAN or WireGuard device has an inode like any other.
-fn unowned(protocol: Protocol, entry: Entry, data_path: DataPathPorts, survey: &Survey) -> Holder {
+///
+/// A node that `is_member` of a cluster also has a VXLAN device during a path check, in a namespace that is not mounted.
+fn unowned(
+    protocol: Protocol,
+    entry: Entry,
+    data_path: DataPathPorts,
+    survey: &Survey,
+    is_member: bool,
+) -> Holder {
     let (port, is_udp) = (entry.addr.port(), protocol == Protocol::Udp);
     let is_foreign_vxlan = is_udp && survey.foreign_vxlan_ports.contains(&port);
     let may_be_own = is_udp && !is_foreign_vxlan && survey.is_node;
     // While the daemon is stopped, only the underlay namespace shows that the cluster is encrypted.
     if may_be_own && port == data_path.public() && is_mounted(is_underlay) {
         Holder::WireGuard
-    } else if may_be_own && port == data_path.vxlan && is_mounted(is_overlay_sandbox) {
+    } else if may_be_own && port == data_path.vxlan && (is_member || is_mounted(is_overlay_sandbox)) {
         Holder::Overlay
     } else if entry.inode == 0 || is_foreign_vxlan {
         Holder::Kernel
