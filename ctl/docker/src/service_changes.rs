@@ -52,7 +52,8 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     let present = present(backend, &call.name).await?;
     let mut control = backend.control()?;
     match call.query.get("rollback") {
-        None => {
+        // The Docker CLI sends `none` since version 29.
+        None | Some("none") => {
             let sent: Value = call.json().await?;
             let mut spec = service::read(sent, present.spec, call.version)?;
             require(backend, feature_level::of_service(&spec)).await?;

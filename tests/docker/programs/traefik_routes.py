@@ -79,7 +79,8 @@ def containers() -> None:
 
 def services() -> None:
     docker("network create --driver overlay mesh")
-    create_service("api", 2)
+    create_service("api", 1)
+    docker("service update -d --replicas 2 api")
     docker(
         "service create -d --no-resolve-image --name gateway --network mesh --constraint node.role==manager "
         f"--publish mode=host,published={SERVICES},target=80 {BINDS} {TRAEFIK} "
