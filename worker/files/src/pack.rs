@@ -10,16 +10,19 @@ use nix::{
     },
 };
 use std::{
+    collections::HashMap,
     ffi::OsStr,
     io::{self, Read, Write},
     os::{fd::OwnedFd, unix::ffi::OsStrExt},
-    path::{Component, Path},
+    path::{Component, Path, PathBuf},
 };
 use tar::{Builder, EntryType, Header};
 use worker_core::user_map::UserMap;
 
 /// The longest path in bytes that the kernel takes: nobody could unpack more.
 const PATH_MAX: usize = 4096;
+/// The memory for tracking hard links. Beyond it, further files are copied for each of their names.
+const LINKED_BYTES_MAX: usize = 64 << 20;
 /// The name of a GNU extension entry that holds a long name or link target.
 const EXTENSION_NAME: &[u8] = b"././@LongLink";
 
@@ -38,7 +41,13 @@ impl Root {
         if is_of_kernel(&file).map_err(failed)? {
             return Err(FilesError::OfKernel { path: path.to_owned() });
         }
-        let mut packer = Packer { archive: Builder::new(to), owners, users: self.users.as_ref() };
+        let mut packer = Packer {
+            archive: Builder::new(to),
+            owners,
+            users: self.users.as_ref(),
+            linked: HashMap::new(),
+            linked_bytes: 0,
+        };
         match packer.add(&file, path, name)? {
             SFlag::S_IFDIR => {
                 visit_content(&file, path, name, |file, path, name| packer.add(file, path, name))?
@@ -57,6 +66,9 @@ struct Packer<'a, W: Write> {
     archive: Builder<W>,
     owners: Owners,
     users: Option<&'a UserMap>,
+    /// The first name of each file that has several, by device and inode.
+    linked: HashMap<(u64, u64), PathBuf>,
+    linked_bytes: usize,
 }
 
 impl<W: Write> Packer<'_, W> {
@@ -66,8 +78,20 @@ impl<W: Write> Packer<'_, W> {
         let stat = fstat(file).map_err(|source| failed(source.into()))?;
         let mut header = self.header(&stat);
         let kind = SFlag::from_bits_truncate(stat.st_mode) & SFlag::S_IFMT;
+        let inode = (stat.st_dev, stat.st_ino);
         match kind {
+            SFlag::S_IFREG if stat.st_nlink > 1 && self.linked.contains_key(&inode) => {
+                header.set_entry_type(EntryType::Link);
+                let (field, target) = (&mut header.as_old_mut().linkname, self.linked[&inode].clone());
+                self.set_literal(field, EntryType::GNULongLink, target.as_os_str().as_bytes())
+                    .map_err(failed)?;
+                self.append(header, name, io::empty()).map_err(failed)?;
+            }
             SFlag::S_IFREG => {
+                if stat.st_nlink > 1 && self.linked_bytes < LINKED_BYTES_MAX {
+                    self.linked_bytes += size_of::<((u64, u64), PathBuf)>() + name.as_os_str().len();
+                    self.linked.insert(inode, name.to_owned());
+                }
                 header.set_entry_type(EntryType::Regular);
                 header.set_size(stat.st_size.unsigned_abs());
                 let content = readable(file).map_err(failed)?;
@@ -83,7 +107,8 @@ impl<W: Write> Packer<'_, W> {
             }
             SFlag::S_IFDIR => {
                 header.set_entry_type(EntryType::Directory);
-                self.append(header, name, io::empty()).map_err(failed)?;
+                // With a trailing slash.
+                self.append(header, &name.join(""), io::empty()).map_err(failed)?;
             }
             _ => {}
         }

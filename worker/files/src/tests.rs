@@ -220,3 +220,16 @@ fn the_content_of_a_directory_keeps_the_prefix_that_docker_renames() {
     assert_eq!(fs::read_to_string(inside.join("to/file")).unwrap(), "text");
     assert_eq!(fs::read_link(inside.join("to").join(&long)).unwrap(), Path::new(&long));
 }
+
+#[test]
+fn hard_links_stay_links() {
+    let (outside, root) = world();
+    let path = |name: &str| outside.path().join("in").join(name);
+    fs::create_dir(path("a")).unwrap();
+    fs::write(path("a/one"), "content").unwrap();
+    fs::hard_link(path("a/one"), path("a/two")).unwrap();
+    for name in [".", "copy", &"long".repeat(30)] {
+        unpacked(&root, "", &packed(&root, "a", name).unwrap()).unwrap();
+        assert_eq!(fs::metadata(path(name).join("two")).unwrap().nlink(), 2, "{name}");
+    }
+}
