@@ -1,7 +1,7 @@
 //! A container that was started and, as far as is known, runs.
 
 use crate::{
-    cgroup::CgroupError,
+    cgroup::{CgroupError, is_gone},
     container_dir::{ContainerDir, SOCKET},
     descriptors,
     exit_record::{ExitRecord, RecordError},
@@ -123,8 +123,13 @@ impl Running {
     }
 
     /// Freezes all processes, and waits until they have stopped. Idempotent.
-    pub fn pause(&self) -> Result<(), RunningError> {
-        Ok(self.recovery.cgroups.freeze(&self.recovery.cgroup)?)
+    ///
+    /// Returns `false` if the container has exited.
+    pub fn pause(&self) -> Result<bool, RunningError> {
+        match self.recovery.cgroups.freeze(&self.recovery.cgroup) {
+            Err(CgroupError::Freeze { source, .. }) if is_gone(&source) => Ok(false),
+            frozen => Ok(frozen.map(|()| true)?),
+        }
     }
 
     /// Thaws all processes. Idempotent.

@@ -81,7 +81,7 @@ impl Runs {
         self.set_paused(id, true);
         let paused = running.pause();
         self.sync_paused(id);
-        paused.map(|()| true)
+        paused
     }
 
     /// Thaws a container. Returns `false` if it is not paused. Blocking.

@@ -11,11 +11,13 @@ impl StandaloneContainers {
     pub async fn pause(&self, task: &Task) -> Result<(), StandaloneError> {
         let _lock = self.lock(task.id).await;
         let (node, id) = (self.0.node.clone(), task.id);
-        if node.runs.running(id).is_none() {
-            return Err(StandaloneError::NotRunning(name_of(task)));
-        }
         if !blocking(move || node.runs.pause(id)).await? {
-            return Err(StandaloneError::Paused(name_of(task)));
+            let error = if self.0.node.runs.is_paused(id) {
+                StandaloneError::Paused
+            } else {
+                StandaloneError::NotRunning
+            };
+            return Err(error(name_of(task)));
         }
         self.0.node.events.emit_container(task, "pause", &[]);
         Ok(())
