@@ -96,17 +96,24 @@ impl Containers {
                 if !ids.is_empty() && !ids.contains(&task.id.to_string()) {
                     continue;
                 }
-                let size = match worker_files::content_size(&node.runtime.dir(task.id).upper()) {
+                let upper = node.runtime.dir(task.id).upper();
+                let size = match worker_files::content_size(&upper) {
                     // It is being removed.
                     Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
                     size => size.map_err(other)?,
                 };
-                sizes.insert(task.id, size);
+                sizes.insert(task.id, size.saturating_sub(mtab_size(&upper).unwrap_or(0)));
             }
             Ok(sizes)
         })
         .await
     }
+}
+
+/// Returns the size of the symlink that the runtime adds to a writable layer.
+fn mtab_size(upper: &Path) -> Option<u64> {
+    let stat = worker_files::Root::open(upper).ok()?.stat(Path::new("etc/mtab")).ok()??;
+    stat.link_target.map(|target| target.as_os_str().len() as u64)
 }
 
 fn find<'a>(tasks: &'a [Task], name: &str) -> Result<&'a Task, ContainerFilesError> {

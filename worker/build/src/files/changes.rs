@@ -22,7 +22,7 @@ pub(crate) fn changes(
     let mut walk = Walk::new(upper)?;
     while let Some(file) = walk.next_file()? {
         check_canceled(cancel)?;
-        if is_runtime_mount_point(&file) {
+        if is_runtime_file(&file) {
             continue;
         }
         comparison.compare(&file).map_err(failed("compare", &file.path))?;
@@ -33,12 +33,15 @@ pub(crate) fn changes(
     Ok(comparison.changes)
 }
 
-/// Returns whether a file of a writable layer is one of the mount points that every container has. Docker keeps these in
+/// Returns whether a file of a writable layer is one that the runtime creates in every container. Docker keeps these in
 /// a separate layer.
-pub(super) fn is_runtime_mount_point(file: &Visited) -> bool {
+pub(super) fn is_runtime_file(file: &Visited) -> bool {
     match file.path.as_slice() {
         b"dev" | b"proc" | b"sys" => file.metadata.is_dir(),
-        b"etc/hostname" | b"etc/hosts" | b"etc/resolv.conf" => {
+        b"etc/mtab" => {
+            std::fs::read_link(&file.on_disk).is_ok_and(|target| target == Path::new("/proc/mounts"))
+        }
+        b".dockerenv" | b"etc/hostname" | b"etc/hosts" | b"etc/resolv.conf" => {
             file.metadata.is_file() && file.metadata.len() == 0
         }
         _ => false,

@@ -1,6 +1,6 @@
 //! Packs an overlayfs directory as an OCI layer, or a root file system as a tar archive. The same directory always gives the same bytes.
 
-use super::changes::is_runtime_mount_point;
+use super::changes::is_runtime_file;
 use super::gzip::Gzip;
 use super::layered::{LayeredTree, is_whiteout};
 use super::walk::{Visited, Walk};
@@ -151,7 +151,7 @@ impl<'a> Packer<'a> {
         let mut walk = Walk::new(directory)?;
         while let Some(file) = walk.next_file()? {
             check_canceled(self.cancel)?;
-            if self.content == Content::WritableLayer && is_runtime_mount_point(&file) {
+            if self.content == Content::WritableLayer && is_runtime_file(&file) {
                 continue;
             }
             if let Some(reason) = self.obstacle(&file) {

@@ -1,11 +1,11 @@
 //! Links in a container's root, and where they lead.
 
-use super::{Rootfs, is_kind};
+use super::{Owner, Rootfs, is_kind, make_for};
 use nix::{
     errno::Errno,
     fcntl::{OFlag, readlinkat},
     sys::stat::SFlag,
-    unistd::{UnlinkatFlags, unlinkat},
+    unistd::{UnlinkatFlags, symlinkat, unlinkat},
 };
 use std::path::{Component, Path, PathBuf};
 
@@ -57,6 +57,12 @@ impl Rootfs {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Creates a symlink, and its directory if that is missing.
+    pub fn make_link(&self, directory: &Path, name: &str, target: &str, owner: Owner) -> nix::Result<()> {
+        let parent = self.make_place(directory, true, owner)?;
+        make_for(owner, &parent, name.as_ref(), |name| symlinkat(target, &parent, name))
     }
 
     /// Where a link leads, if there is one at a path.

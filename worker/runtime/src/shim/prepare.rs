@@ -13,6 +13,7 @@ use crate::{
     rootfs::{Owner, Rootfs},
     user_namespace::UserNamespace,
 };
+use nix::errno::Errno;
 use oci_spec::runtime::{Linux, LinuxNamespaceType, Mount};
 use proto::error_chain::compact_chain;
 use std::path::Path;
@@ -54,6 +55,10 @@ pub(super) fn root(assignment: &mut Assignment) -> Result<(), String> {
     let rootfs = Rootfs::open(&container.rootfs())
         .map_err(|errno| format!("cannot open the container's root: {}", errno.desc()))?;
     system_folders(&rootfs, owner)?;
+    // The writable layer of a build step becomes part of an image.
+    if !config.is_build && !config.is_edge {
+        docker_files(&rootfs, owner)?;
+    }
     unlink_generated(&rootfs, config.mounts.iter().chain(systems))?;
     if let (Some(process), Some(_)) = (spec.process(), &users) {
         users::raise_limits(process)?;
@@ -89,6 +94,16 @@ fn system_folders(rootfs: &Rootfs, owner: Owner) -> Result<(), String> {
     rootfs
         .make_folders(devices, owner)
         .map_err(|errno| format!("cannot create the container's /dev: {}", errno.desc()))
+}
+
+/// Creates `/.dockerenv`, by which programs detect a container, and `/etc/mtab`. Whatever the image has at these paths stays.
+fn docker_files(rootfs: &Rootfs, owner: Owner) -> Result<(), String> {
+    let check = |path: &str, created: nix::Result<()>| match created {
+        Ok(()) | Err(Errno::EEXIST | Errno::EISDIR | Errno::ENOTDIR | Errno::ELOOP) => Ok(()),
+        Err(errno) => Err(format!("cannot create the container's {path}: {}", errno.desc())),
+    };
+    check("/.dockerenv", rootfs.make_place(Path::new("/.dockerenv"), false, owner).map(drop))?;
+    check("/etc/mtab", rootfs.make_link(Path::new("/etc"), "mtab", "/proc/mounts", owner))
 }
 
 /// Removes the image's symlinks at the paths of generated files, as Docker does. A mount would follow them, often into `/run`,
