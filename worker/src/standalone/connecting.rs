@@ -28,9 +28,9 @@ impl StandaloneContainers {
         let mut endpoint = self.resolve(join)?;
         let (mut task, mut endpoints) = self.changeable(container.id).await?;
         let name = task.spec.name.to_string();
-        check_new(&name, &endpoints, &endpoint)?;
         let is_running = is_active(&task);
         if is_running {
+            check_new(&name, &endpoints, &endpoint)?;
             self.check_live_change(&name, &endpoints, &endpoint)?;
             if endpoint.is_bridge() && endpoint.mac.is_some() {
                 return Err(PlaceError::NeedsStop { name, change: "set the MAC address in `bridge`" }.into());
@@ -43,12 +43,19 @@ impl StandaloneContainers {
         // Only a lease shows whether a cluster network exists. That of a stopped container is returned again.
         if is_running || endpoint.is_cluster() {
             leases.acquire(&task, &mut endpoint).await?;
+        }
+        if is_running {
+            // The lease has resolved the name of a cluster network.
             check_new(&name, &endpoints, &endpoint)?;
         }
         if is_running && endpoint.id().is_some_and(|id| task.connection(id).is_some()) {
             return Err(PlaceError::Leaving { name, network: endpoint.name }.into());
         }
-        endpoints.push(endpoint);
+        // As in Docker, connecting a stopped container again replaces the endpoint's settings.
+        match endpoints.iter_mut().find(|other| other.shares_network_with(&endpoint)) {
+            Some(existing) => *existing = endpoint,
+            None => endpoints.push(endpoint),
+        }
         self.store_endpoints(task.id, &endpoints).await?;
         if !is_running {
             return Ok(());
