@@ -8,7 +8,7 @@ use proto::wire::{
     UpdatePayloadRequest,
 };
 
-const FILTERS: &[&str] = &["id", "label", "name"];
+const FILTERS: &[&str] = &["id", "label", "name", "names"];
 
 /// Those of a kind that match; configs with what they hold.
 pub async fn list(backend: &Backend, call: Call, kind: PayloadKind) -> Result<ApiResponse, ApiError> {

@@ -112,7 +112,11 @@ pub async fn leave(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErro
         let message = "This node is not part of a swarm";
         return Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message));
     }
-    backend.node().leave(SwarmLeaveRequest { force: call.query.flag("force") }).await?;
+    let left = backend.node().leave(SwarmLeaveRequest { force: call.query.flag("force") }).await;
+    left.map_err(|status| match status.code() {
+        Code::FailedPrecondition => ApiError::new(StatusCode::SERVICE_UNAVAILABLE, status.message()),
+        _ => status.into(),
+    })?;
     Ok(ApiResponse::empty(StatusCode::OK))
 }
 

@@ -64,7 +64,12 @@ pub async fn remove(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErr
             // No volume has an invalid name.
             Code::NotFound | Code::InvalidArgument if force => {}
             Code::NotFound | Code::InvalidArgument => return Err(absent::volume(name)),
-            Code::FailedPrecondition => return Err(ApiError::conflict(status.message())),
+            Code::FailedPrecondition => {
+                return Err(ApiError::conflict(format!(
+                    "remove {name}: volume is in use - {}",
+                    status.message()
+                )));
+            }
             _ => return Err(status.into()),
         }
     }

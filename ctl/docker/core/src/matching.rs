@@ -103,6 +103,7 @@ pub fn unused(mut networks: Vec<Network>, filters: &Filters) -> Vec<Network> {
 pub fn payload(payload: &Payload, filters: &Filters) -> bool {
     let spec = payload.spec.as_ref();
     filters.any("id", |part| payload.id.starts_with(part))
+        && filters.any("names", |name| spec.is_some_and(|spec| spec.name == name))
         && filters.any("name", |part| spec.is_some_and(|spec| spec.name.starts_with(part)))
         && labels("label", spec.map(|spec| &spec.labels), filters)
 }

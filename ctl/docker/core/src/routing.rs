@@ -31,6 +31,10 @@ pub enum RouteError {
 /// Finds the endpoint of a call.
 pub fn find(method: &str, path: &str) -> Result<Route, RouteError> {
     let (version, path) = split_version(path);
+    // Clients put a container's name into the path as inspect returns it, with its leading slash.
+    let slashed = path.strip_prefix("/containers//").filter(|rest| rest.contains('/'));
+    let path = slashed.map_or_else(|| path.to_owned(), |rest| format!("/containers/{rest}"));
+    let path = if path == "/networks/" { "/networks" } else { &path };
     let rows = || ENDPOINTS.iter().filter(|row| row.method == method);
     // `/images/search` is not the image `search`.
     let whole = rows().find(|row| row.path == path).map(|row| (row, ""));
@@ -94,6 +98,9 @@ mod tests {
         assert_eq!(found("DELETE", "/images/a/b"), is(Endpoint::ImageDelete, "a/b"));
         assert_eq!(found("DELETE", "/containers/web/db"), is(Endpoint::ContainerDelete, "web/db"));
         assert_eq!(found("GET", "/images/search"), is(Endpoint::ImageSearch, ""));
+        assert_eq!(found("GET", "/containers//web/json"), is(Endpoint::ContainerInspect, "web"));
+        assert_eq!(found("GET", "/networks/"), is(Endpoint::NetworkList, ""));
+        assert_eq!(found("GET", "/containers//json"), None);
         assert_eq!(found("GET", "/services/a/b"), None);
         assert_eq!(found("GET", "/services/"), None);
         assert_eq!(found("PATCH", "/services"), None);

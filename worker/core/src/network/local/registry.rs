@@ -72,9 +72,12 @@ impl LocalNetworks {
         self.0.get(&id).map(|entry| &entry.network)
     }
 
-    /// Finds a network by its name, its ID or a unique ID prefix of at least `prefix_min` characters.
+    /// Finds a network by its ID, its name or a unique ID prefix of at least `prefix_min` characters.
     pub fn find(&self, wanted: &str, prefix_min: usize) -> Result<&LocalNetwork, LocalNetworkError> {
-        if let Some(network) = self.iter().find(|network| network.spec.name.as_str() == wanted) {
+        let by_id = wanted.parse().ok().and_then(|id| self.get(id));
+        if let Some(network) =
+            by_id.or_else(|| self.iter().find(|network| network.spec.name.as_str() == wanted))
+        {
             return Ok(network);
         }
         let is_long_enough = wanted.len() >= prefix_min.max(1);
