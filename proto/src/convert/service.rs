@@ -43,6 +43,7 @@ impl From<&ServiceSpec> for wire::ServiceSpec {
             autoscale: spec.autoscale.as_ref().map(Into::into),
             image_updates: spec.image_updates.as_ref().map(wire::ImageUpdates::from),
             stays: spec.stays,
+            client_data: spec.client_data.clone(),
             routes: Some(wire::Routes { list: spec.routes.iter().map(wire::Route::from).collect() }),
         }
     }
@@ -159,6 +160,7 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
             );
         }
         let routes = route::routes(wire.routes, &mut problems);
+        bounds::total(field::Field::key("client_data"), wire.client_data.len(), &mut problems);
         let Some(name) = name else { return Err(problems) };
         let spec = ServiceSpec {
             name,
@@ -176,6 +178,7 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
             autoscale,
             image_updates,
             stays: wire.stays,
+            client_data: wire.client_data,
             routes,
         };
         route::check_service(&spec, &mut problems);
@@ -272,6 +275,7 @@ mod tests {
             autoscale: None,
             image_updates: None,
             stays: false,
+            client_data: String::new(),
             routes: Vec::new(),
         };
         expected.task.container.image = "nginx".into();

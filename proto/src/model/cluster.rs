@@ -31,7 +31,7 @@ use std::{
 /// | 10 | build constraints |
 /// | 11 | fixed IPv4 addresses of services, task addresses outside a network's IP range |
 /// | 12 | routes, certificates and the edge service, request-based autoscaling and rollouts, the data path port and encryption |
-/// | 13 | reasons in the status of tasks and rollouts, volume records, the path MTU, DNS zones, compression and forward auth |
+/// | 13 | reasons in the status of tasks and rollouts, volume records, the path MTU, DNS zones, compression, forward auth and client data |
 pub const FEATURE_LEVEL: u32 = 13;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.

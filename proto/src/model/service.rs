@@ -54,6 +54,9 @@ pub struct ServiceSpec {
     /// Its HTTP routes; no two have the same host and path.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
+    /// Opaque data of the API that submitted the spec. It has no effect on tasks.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub client_data: String,
 }
 
 /// How many tasks a service has.

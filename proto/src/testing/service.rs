@@ -64,6 +64,7 @@ pub fn service_spec() -> impl Strategy<Value = ServiceSpec> {
                 autoscale,
                 image_updates,
                 stays,
+                client_data: String::new(),
                 routes: Vec::new(),
             }
         },

@@ -343,6 +343,7 @@ impl TaskBuilder {
             autoscale: None,
             image_updates: None,
             stays: false,
+            client_data: String::new(),
             routes: Vec::new(),
             name: "web".parse().unwrap(),
             labels: BTreeMap::new(),

@@ -17,6 +17,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 mod autoscale;
 mod read;
 mod schedule;
+mod spelling;
 
 pub use read::read;
 use schedule::{CronStatus, Schedule};
@@ -279,8 +280,8 @@ impl From<wire::Service> for InspectedService {
                 ports: ports(&service.ports),
                 virtual_ips: service.vips.into_iter().flat_map(virtual_ips).collect(),
             },
-            spec: spec.into(),
-            previous_spec: service.previous_spec.map(Into::into),
+            spec: spelling::apply(spec),
+            previous_spec: service.previous_spec.map(spelling::apply),
             update_status: service.rollout.map(|rollout| UpdateStatus {
                 state: words::rollout(rollout.state()),
                 started_at: times::rfc3339(rollout.started_at),

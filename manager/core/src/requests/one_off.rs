@@ -61,6 +61,7 @@ pub fn spec(
         autoscale: None,
         image_updates: None,
         stays: false,
+        client_data: String::new(),
         routes: Vec::new(),
         ..ServiceSpec::clone(&source.spec)
     })

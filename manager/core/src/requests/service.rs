@@ -2,7 +2,7 @@
 
 use super::{
     aliases::{self, AliasError},
-    autoscale,
+    autoscale, client_data,
     fixed_address::{self, FixedAddressError},
     needs::{self, Leaving},
     node_support::{self, NeedsUpgrade},
@@ -290,7 +290,8 @@ pub(super) fn create_with(
         return Err(ServiceError::NameTaken(spec.name.to_string()));
     }
     let spec = route::resolved(state, spec)?;
-    let spec = autoscale::settled(state, None, spec)?;
+    let mut spec = autoscale::settled(state, None, spec)?;
+    client_data::resolve(state, None, &mut spec);
     check_budget(&spec)?;
     reservations::check(None, &spec)?;
     node_support::check_service(state, None, &spec)?;
@@ -343,6 +344,7 @@ pub(super) fn update_to(
     let spec = cron::resumed(&service.spec, route::resolved(state, spec)?);
     let mut spec = autoscale::settled(state, Some(service), spec)?;
     volume_passwords::keep(&service.spec, &mut spec);
+    client_data::resolve(state, Some(&service.spec), &mut spec);
     check_budget(&spec)?;
     reservations::check(Some(&service.spec), &spec)?;
     node_support::check_service(state, Some(&service.spec), &spec)?;

@@ -445,6 +445,7 @@ impl Work {
         }
         let mut spec =
             routes::with_label_routes(&self.scratch, stack_kept::kept(asked, former, &present.spec));
+        spec.client_data.clone_from(&present.spec.client_data);
         // Tasks replaced by force are not to be replaced again.
         spec.task.force_update = present.spec.task.force_update.wrapping_add(reruns.into());
         let is_recorded = self.scratch.stack_named(stack).is_some_and(|it| it.records_kernel_options);

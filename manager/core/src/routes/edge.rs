@@ -126,6 +126,7 @@ fn spec(settings: &EdgeSpec, force_update: u64) -> ServiceSpec {
         autoscale: None,
         image_updates: None,
         stays: false,
+        client_data: String::new(),
         routes: Vec::new(),
     }
 }

@@ -43,7 +43,9 @@ pub(super) fn add(harness: &mut TestHarness) {
             .update(|it| it.order_is_default = true)
             .build()
     };
-    let mut updated = begin_update(&new_service(id, spec("app:1"), at), spec("app:2"), at);
+    let mut second = spec("app:2");
+    second.client_data = r#"{"/TaskTemplate/ContainerSpec/StopSignal":"3"}"#.into();
+    let mut updated = begin_update(&new_service(id, spec("app:1"), at), second, at);
     let rollout = updated.rollout.as_mut().unwrap();
     (rollout.state, rollout.reason) = (RolloutState::Paused, Some(RolloutReason::PullFailed));
     rollout.awaits_responses = true;

@@ -153,6 +153,7 @@ difference! {
             image_updates: Option<ImageUpdates>,
             stays: bool = "rebalance",
             routes: Vec<Route>,
+            client_data: String = "spelling",
         }
         parts { task: TaskDifference, }
         rest {}

@@ -164,6 +164,7 @@ pub fn service(name: &str) -> ServiceBuilder {
         autoscale: None,
         image_updates: None,
         stays: false,
+        client_data: String::new(),
         routes: Vec::new(),
     })
 }

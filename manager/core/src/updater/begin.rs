@@ -45,7 +45,8 @@ pub fn new_service(id: ServiceId, spec: ServiceSpec, now: Timestamp) -> Service 
 /// from, nor is it that a schedule is suspended or resumed.
 pub fn begin_update(service: &Service, spec: ServiceSpec, now: Timestamp) -> Service {
     let before = &service.spec;
-    let as_large = as_large(&spec, before);
+    // A new spelling alone is no revision, and keeps the target of a rollback.
+    let as_large = ServiceSpec { client_data: before.client_data.clone(), ..as_large(&spec, before) };
     let scaled_only = as_large == **before;
     let beside_tasks = ServiceSpec { labels: before.labels.clone(), ..as_large } == **before;
     let changed = spec != **before;

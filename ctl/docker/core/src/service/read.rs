@@ -1,6 +1,6 @@
 //! The way back: a service's spec as clients send it.
 
-use super::{EndpointSpec, JobConfig, Mode, Port, Spec, UpdateConfig, spec};
+use super::{EndpointSpec, JobConfig, Mode, Port, Spec, UpdateConfig, spelling};
 use crate::{merge, times::millis, unsupported, version::ApiVersion, words};
 use proto::{
     model::{Preemption, Problems, RolloutConfig},
@@ -31,16 +31,31 @@ pub fn read(
     if sent["Mode"] == json!({}) {
         sent["Mode"] = Value::Null;
     }
-    let Some(present) = present else { return from_json(sent) };
-    let shown = shown(present.clone())?;
-    merge::restore(&mut sent, &shown, client);
-    Ok(kept(from_json(sent)?, from_json(shown)?, present))
+    let had_spellings = present.as_ref().is_some_and(|present| !present.client_data.is_empty());
+    let mut spec = match present {
+        None => from_json(sent.clone())?,
+        Some(present) => {
+            let shown = shown(present.clone())?;
+            merge::restore(&mut sent, &shown, client);
+            kept(from_json(sent.clone())?, from_json(shown)?, present)
+        }
+    };
+    let spellings = spelling::record(&merge::without_nulls(sent), &spec);
+    // Empty data would keep the current spellings.
+    if had_spellings || !spellings.is_empty() {
+        spec.client_data = Value::Object(spellings).to_string();
+    }
+    Ok(spec)
 }
 
 /// The spec as it arrives at a client.
 fn shown(present: wire::ServiceSpec) -> Result<Value, Problems> {
-    // By way of text, which has fewer digits of fractions.
-    let value = serde_json::to_string(&spec(present)).and_then(|text| serde_json::from_str(&text));
+    to_json(&spelling::apply(present))
+}
+
+pub(super) fn to_json(spec: &Spec) -> Result<Value, Problems> {
+    // Through text, because `to_value` widens an f32 and adds digits.
+    let value = serde_json::to_string(spec).and_then(|text| serde_json::from_str(&text));
     value.map(merge::without_nulls).map_err(malformed)
 }
 
@@ -50,7 +65,7 @@ fn malformed(error: serde_json::Error) -> Problems {
     problems
 }
 
-fn from_json(value: Value) -> Result<wire::ServiceSpec, Problems> {
+pub(super) fn from_json(value: Value) -> Result<wire::ServiceSpec, Problems> {
     let value = merge::without_nulls(value);
     let mut problems = Problems::default();
     unsupported::check(&value, &mut problems);
@@ -109,6 +124,7 @@ impl Spec {
             rollback: self.rollback_config.map(|config| config.into_wire("RollbackConfig", problems)),
             job: self.job.map(Into::into),
             schedule: self.schedule.map(|schedule| schedule.into_wire(problems)),
+            client_data: String::new(),
             stays: self.rebalance == Some(false),
             min_available: self.min_available.and_then(|text| {
                 let read = text.parse::<proto::model::MinAvailable>();

@@ -31,6 +31,7 @@ pub(super) fn task(number: u8, desired: DesiredState) -> Task {
         autoscale: None,
         image_updates: None,
         stays: false,
+        client_data: String::new(),
         routes: Vec::new(),
         name: "web".parse().unwrap(),
         labels: BTreeMap::new(),

@@ -1,0 +1,33 @@
+//! Decides which opaque client data a service stores.
+
+use crate::state::State;
+use proto::model::{ServiceSpec, cluster::VOLUMES_LEVEL};
+
+/// Keeps the current data if the request has none. Drops it while a manager could not store it.
+pub(super) fn resolve(state: &State, current: Option<&ServiceSpec>, spec: &mut ServiceSpec) {
+    if state.cluster().is_none_or(|cluster| cluster.feature_level < VOLUMES_LEVEL) {
+        spec.client_data.clear();
+    } else if let Some(current) = current.filter(|_| spec.client_data.is_empty()) {
+        spec.client_data.clone_from(&current.client_data);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{TestHarness, service};
+
+    #[test]
+    fn client_data_needs_level_13_replaces_no_task_and_survives_other_clients() {
+        for (level, expected) in [(12, ""), (13, "data")] {
+            let mut harness = TestHarness::new();
+            harness.edit_cluster(|cluster| cluster.feature_level = level);
+            let web = harness.create(service("web"));
+            let task_version = harness.service(web).task_version;
+            harness.update(web, |spec| spec.client_data = "data".into());
+            harness.update(web, |spec| spec.client_data.clear());
+            let stored = harness.service(web);
+            assert_eq!((stored.spec.client_data.as_str(), stored.task_version), (expected, task_version));
+            assert!(stored.previous.is_none());
+        }
+    }
+}
