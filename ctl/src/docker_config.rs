@@ -1,6 +1,8 @@
 //! What docker's client keeps in `~/.docker`: logins of registries, there or with the helper that is named there, and the
 //! daemon to talk to.
 
+pub mod credentials;
+
 use crate::host::Certificates;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use proto::{model, wire::RegistryLogin};
@@ -11,12 +13,15 @@ use std::{
     io::{self, Write},
     path::{Path, PathBuf},
     process::{Command, Stdio},
+    sync::OnceLock,
 };
 
 /// What docker calls its own registry there.
 const DOCKER_HUB: &str = "https://index.docker.io/v1/";
 /// What helpers say if they know nothing of a registry.
 const NOT_FOUND: &str = "credentials not found";
+
+static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
 
 /// Says why a registry's login can't be had.
 #[derive(Debug, thiserror::Error)]
@@ -27,6 +32,15 @@ pub enum LoginError {
         /// The file.
         path: PathBuf,
         /// Why.
+        #[source]
+        source: io::Error,
+    },
+    /// The file cannot be written.
+    #[error("cannot write the Docker configuration in {}", path.display())]
+    Write {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -51,7 +65,7 @@ pub enum LoginError {
         source: io::Error,
     },
     /// The helper failed.
-    #[error("docker-credential-{helper} did not return the credentials for {registry}: {said}")]
+    #[error("docker-credential-{helper} failed to access the credentials for {registry}: {said}")]
     Helper {
         /// Its name.
         helper: String,
@@ -69,6 +83,15 @@ struct Config {
     cred_helpers: HashMap<String, String>,
     creds_store: Option<String>,
     current_context: Option<String>,
+    cli_plugins_extra_dirs: Vec<PathBuf>,
+}
+
+impl Config {
+    /// Returns the credential helper for a registry's key.
+    fn helper(&self, key: &str) -> Option<&String> {
+        let specific = self.cred_helpers.get(key).or_else(|| self.cred_helpers.get(host_of(key)));
+        specific.or(self.creds_store.as_ref()).filter(|name| !name.is_empty())
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -97,7 +120,22 @@ struct HelperResponse {
 /// Where docker's client keeps its settings.
 pub fn folder() -> PathBuf {
     let home = || PathBuf::from(env::var_os("HOME").unwrap_or_default()).join(".docker");
-    env::var_os("DOCKER_CONFIG").map_or_else(home, PathBuf::from)
+    DIRECTORY.get().cloned().or_else(|| env::var_os("DOCKER_CONFIG").map(PathBuf::from)).unwrap_or_else(home)
+}
+
+/// Overrides the directory for this process, as `docker --config` does. Only the first call has an effect.
+pub fn use_directory(directory: &Path) {
+    DIRECTORY.get_or_init(|| directory.to_owned());
+}
+
+/// Returns the path of the configuration file.
+pub fn file() -> PathBuf {
+    folder().join("config.json")
+}
+
+/// Returns the user's directories of CLI plugins, in order of precedence.
+pub fn plugin_directories() -> Result<Vec<PathBuf>, LoginError> {
+    Ok([read(&file())?.cli_plugins_extra_dirs, vec![folder().join("cli-plugins")]].concat())
 }
 
 /// Where client and daemon look for their certificates.
@@ -113,12 +151,12 @@ pub fn wants_tls() -> bool {
 
 /// The context that `docker context use` chose.
 pub fn current_context() -> Result<Option<String>, LoginError> {
-    Ok(read(&folder().join("config.json"))?.current_context.filter(|name| !name.is_empty()))
+    Ok(read(&file())?.current_context.filter(|name| !name.is_empty()))
 }
 
 /// Finds the login for a registry; `None` if nobody is logged in there.
 pub fn login(registry: &str) -> Result<Option<RegistryLogin>, LoginError> {
-    login_in(&folder().join("config.json"), registry)
+    login_in(&file(), registry)
 }
 
 fn read(path: &Path) -> Result<Config, LoginError> {
@@ -130,7 +168,7 @@ fn read(path: &Path) -> Result<Config, LoginError> {
                 // Type errors quote the offending value, which can be a password.
                 let invalid = |_| {
                     serde::de::Error::custom(
-                        "auths, credHelpers, credsStore or currentContext has the wrong type",
+                        "auths, credHelpers, credsStore, cliPluginsExtraDirs or currentContext has the wrong type",
                     )
                 };
                 serde_json::from_value::<Option<Config>>(json).map(Option::unwrap_or_default).map_err(invalid)
@@ -151,14 +189,8 @@ fn remove_nulls(json: &mut serde_json::Value) {
 
 fn login_in(path: &Path, registry: &str) -> Result<Option<RegistryLogin>, LoginError> {
     let config = read(path)?;
-    let key = if registry == "docker.io" { DOCKER_HUB } else { registry };
-    let kept = match config
-        .cred_helpers
-        .get(key)
-        .or_else(|| config.cred_helpers.get(host_of(key)))
-        .or(config.creds_store.as_ref())
-        .filter(|name| !name.is_empty())
-    {
+    let key = key_of(registry);
+    let kept = match config.helper(key) {
         Some(helper) => ask(helper, key, registry)?,
         None => in_file(&config, key),
     };
@@ -181,23 +213,42 @@ fn in_file(config: &Config, key: &str) -> Option<(String, String)> {
     Some((username.to_owned(), password.trim_end_matches('\0').to_owned()))
 }
 
+fn key_of(registry: &str) -> &str {
+    if registry == "docker.io" { DOCKER_HUB } else { registry }
+}
+
 fn host_of(key: &str) -> &str {
     let rest = key.split_once("://").map_or(key, |(_, rest)| rest);
     rest.split('/').next().unwrap_or(rest)
 }
 
-/// Asks a helper as docker does: the registry on its standard input, the answer as JSON.
+/// Reads credentials from a helper.
 fn ask(helper: &str, key: &str, registry: &str) -> Result<Option<(String, String)>, LoginError> {
+    let Some(output) = run_helper(helper, "get", key, registry)? else { return Ok(None) };
+    let (helper, registry) = (helper.to_owned(), registry.to_owned());
+    match serde_json::from_slice::<HelperResponse>(&output) {
+        Ok(response) => Ok(Some((response.username, response.secret))),
+        Err(_) => Err(LoginError::Helper { helper, registry, said: "its output is not JSON".to_owned() }),
+    }
+}
+
+/// Runs an action of a credential helper. Returns its output, or `None` if it has no credentials for the registry.
+fn run_helper(
+    helper: &str,
+    action: &str,
+    input: &str,
+    registry: &str,
+) -> Result<Option<Vec<u8>>, LoginError> {
     let run = || -> io::Result<std::process::Output> {
         let mut child = Command::new(format!("docker-credential-{helper}"))
-            .arg("get")
+            .arg(action)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()?;
         if let Some(mut stdin) = child.stdin.take() {
             // One that does not listen says why.
-            let _ = stdin.write_all(key.as_bytes());
+            let _ = stdin.write_all(input.as_bytes());
         }
         child.wait_with_output()
     };
@@ -216,10 +267,7 @@ fn ask(helper: &str, key: &str, registry: &str) -> Result<Option<(String, String
             Err(LoginError::Helper { helper, registry, said })
         };
     }
-    match serde_json::from_slice::<HelperResponse>(&output.stdout) {
-        Ok(answer) => Ok(Some((answer.username, answer.secret))),
-        Err(_) => Err(LoginError::Helper { helper, registry, said: "its output is not JSON".to_owned() }),
-    }
+    Ok(Some(output.stdout))
 }
 
 #[cfg(test)]

@@ -15,6 +15,9 @@ const NO_CONTEXT: &str = "default";
 /// Manage Shoal with Docker's commands, global options and contexts.
 #[derive(Debug, Default, Args)]
 pub struct LinkArgs {
+    /// Directory of the client's configuration [default: $DOCKER_CONFIG or ~/.docker]
+    #[arg(long, value_name = "DIRECTORY")]
+    config: Option<PathBuf>,
     /// Use TLS with a client certificate for TCP connections [env: DOCKER_TLS_VERIFY]
     #[arg(long, visible_alias = "tls", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     tlsverify: Option<bool>,
@@ -46,6 +49,15 @@ pub enum LinkError {
         /// Where docker keeps them.
         folder: PathBuf,
     },
+    /// A CLI plugin cannot be executed.
+    #[error("cannot run the CLI plugin {}", path.display())]
+    Plugin {
+        /// Its executable.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: io::Error,
+    },
     /// A context can't be read.
     #[error("cannot read the Docker context in {}", path.display())]
     Context {
@@ -70,6 +82,7 @@ pub fn grammar(command: Command) -> Command {
 pub fn host(matches: &ArgMatches, host: Option<String>) -> Result<Host, CliError> {
     // The grammar is the same, so what it let through fits.
     let args = LinkArgs::from_arg_matches(matches).unwrap_or_default();
+    args.config.as_deref().into_iter().for_each(docker_config::use_directory);
     let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
     let current = docker_config::current_context()?;
     let chosen = choose(

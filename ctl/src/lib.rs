@@ -14,6 +14,7 @@ pub mod connect;
 pub mod contexts;
 pub mod docker_config;
 pub mod docker_link;
+mod docker_plugins;
 #[cfg(feature = "node")]
 pub mod dockerd;
 pub mod error;
@@ -54,6 +55,12 @@ pub fn run() -> ExitCode {
 
 /// Runs a command as docker's client, which finds the daemon by other variables and files.
 pub fn run_docker() -> ExitCode {
+    if let Err(error) = docker_plugins::exec_requested() {
+        return finish(
+            &Session { host: Host::Usual, printer: Printer::from_environment("docker") },
+            Err(error),
+        );
+    }
     let matches = args::help::parse(docker_link::grammar);
     run_with("docker", &matches, |host| docker_link::host(&matches, host))
 }
@@ -85,6 +92,7 @@ fn asks_nobody(command: &Command) -> bool {
         command,
         Command::Context(_)
             | Command::Completion(_)
+            | Command::Logout(_)
             | Command::Man(_)
             | Command::Daemon(_)
             | Command::Up(_)

@@ -8,7 +8,10 @@ use clap::{
 /// Commands that do not exist, or not below the given command, each with a tip that names the alternative.
 const INSTEAD: [(&str, &str); 10] = [
     ("buildx", "use 'build' to build an image, or 'stack deploy' to build the images of a Compose file"),
-    ("compose", "to deploy a Compose file, use 'stack deploy -c FILE STACK'"),
+    (
+        "compose",
+        "to deploy a Compose file, use 'stack deploy -c FILE STACK'; linked as docker, Shoal runs an installed Compose plugin",
+    ),
     ("delete", "to remove an object, use 'rm'"),
     (
         "login",
@@ -66,7 +69,7 @@ mod tests {
     #[test]
     fn dockers_words_are_answered_with_ours() {
         for (line, tip) in [
-            ("login", "tip: use 'registry login' to store credentials"),
+            ("service login", "tip: use 'registry login' to store credentials"),
             ("compose up -d", "tip: to deploy a Compose file, use 'stack deploy"),
             ("service restart web", "tip: use 'service update --force' to restart a service"),
             ("service rollbak", "'rollback'"),

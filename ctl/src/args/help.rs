@@ -1,6 +1,6 @@
 //! Additions to clap's help: commands grouped by topic, and examples.
 
-use super::{Cli, Target, advice::advised, run::RunArgs};
+use super::{Cli, Target, advice::advised, flag_syntax, run::RunArgs};
 use crate::{printer::Printer, unoptimized};
 use clap::{ArgMatches, Args, Command, CommandFactory, Error, error::ErrorKind};
 use std::{env, ffi::OsString};
@@ -13,7 +13,7 @@ const SYNTAX_EXAMPLES: &str = include_str!("examples-syntax.txt");
 const GROUP_EXAMPLES_MAX: usize = 4;
 
 /// The top-level commands by topic, in the order of the help.
-pub(super) const TOPICS: [(&str, &[&str]); 7] = [
+pub(crate) const TOPICS: [(&str, &[&str]); 7] = [
     ("Workloads", &["stack", "service", "job", "network", "route", "cert", "dns", "secret", "config"]),
     ("Cluster", &["status", "alert", "dashboard", "swarm", "node", "events", "registry", "user", "context"]),
     ("Containers on any node", &["exec", "logs", "attach", "top", "stats", "cp", "port-forward"]),
@@ -45,7 +45,7 @@ pub(super) const TOPICS: [(&str, &[&str]); 7] = [
         "Images on this node",
         &[
             "build", "builder", "image", "images", "pull", "push", "load", "save", "import", "tag",
-            "history", "rmi",
+            "history", "rmi", "login", "logout",
         ],
     ),
     ("This node", &["daemon", "info", "version", "system", "volume", "plugin"]),
@@ -60,7 +60,7 @@ pub fn parse(adapt: fn(Command) -> Command) -> ArgMatches {
     let parsed = adapt(if is_run { only_run() } else { Cli::command() }).try_get_matches();
     let parsed = parsed.or_else(|error| {
         let words = with_help_flag(env::args_os().collect(), &error);
-        adapt(with_topics(with_examples(Cli::command()))).try_get_matches_from(words)
+        flag_syntax::parse(adapt(with_topics(with_examples(Cli::command()))), &words)
     });
     parsed.unwrap_or_else(|error| {
         if error.kind() == ErrorKind::DisplayVersion {

@@ -14,11 +14,13 @@ pub mod dev;
 pub mod dns;
 pub mod events;
 pub mod exec;
+mod flag_syntax;
 pub mod help;
 pub mod image;
 pub mod job;
 pub mod lifecycle;
 pub mod list;
+pub mod login;
 pub mod manual;
 pub mod network;
 pub mod node;
@@ -223,6 +225,11 @@ pub enum Command {
     History(image::HistoryArgs),
     /// Remove images (same as 'image rm')
     Rmi(image::RmArgs),
+    /// Store this user's credentials for a registry in Docker's configuration
+    #[command(after_help = "To store credentials for the cluster's services, use 'shoal registry login'.")]
+    Login(login::LoginArgs),
+    /// Remove this user's credentials for a registry
+    Logout(login::LogoutArgs),
     /// Show node and cluster information (same as 'system info')
     Info(system::InfoArgs),
     /// Show the client and daemon versions

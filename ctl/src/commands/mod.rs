@@ -28,6 +28,7 @@ pub mod installer;
 pub mod job;
 pub mod load_history;
 mod log_search;
+mod login;
 pub mod logs;
 pub mod man;
 pub mod network;
@@ -150,6 +151,8 @@ pub fn run(session: &Session, command: Command) -> LocalBoxFuture<'_, Result<(),
         Command::Tag(args) => image::tag::run(session, args).boxed_local(),
         Command::History(args) => image::history::run(session, args).boxed_local(),
         Command::Rmi(args) => image::rm::run(session, args).boxed_local(),
+        Command::Login(args) => login::login(session, args).boxed_local(),
+        Command::Logout(args) => ready(login::logout(session, &args)).boxed_local(),
         Command::Info(args) => system::info::run(session, args).boxed_local(),
         Command::Version(args) => system::version::run(session, args).boxed_local(),
         Command::Up(args) => node_only::up(session, args).boxed_local(),

@@ -18,6 +18,7 @@ use proto::{
         SetRegistryLoginRequest,
     },
 };
+use std::io::{self, IsTerminal};
 use tonic::Code;
 
 /// Carries a command out.
@@ -51,13 +52,7 @@ async fn login(session: &Session, args: LoginArgs) -> Result<(), CliError> {
 fn wanted(session: &Session, args: LoginArgs) -> Result<RegistryLogin, CliError> {
     let registry = host(&args.registry).to_owned();
     if let Some(username) = args.username {
-        if !args.password_stdin {
-            session.printer.aside("Password: ");
-        }
-        let password = terminal::read_hidden().map_err(CliError::Answer)?;
-        if !args.password_stdin {
-            session.printer.note("");
-        }
+        let password = read_password(session, args.password_stdin)?;
         return Ok(RegistryLogin { registry, username, password });
     }
     let known = docker_config::login(&registry)?.ok_or_else(|| {
@@ -68,8 +63,21 @@ fn wanted(session: &Session, args: LoginArgs) -> Result<RegistryLogin, CliError>
     Ok(problems.finish(login)?)
 }
 
-/// The registry as images name it. Docker's own has several names, and people write URLs.
-fn host(registry: &str) -> &str {
+/// Reads a password from stdin, after a prompt unless it `is_piped`.
+pub(super) fn read_password(session: &Session, is_piped: bool) -> Result<String, CliError> {
+    if is_piped && !io::stdin().is_terminal() {
+        // A service account's JSON key has several lines.
+        let password = io::read_to_string(io::stdin()).map_err(CliError::Answer)?;
+        return Ok(password.trim_end_matches(['\r', '\n']).to_owned());
+    }
+    session.printer.aside("Password: ");
+    let password = terminal::read_hidden().map_err(CliError::Answer)?;
+    session.printer.note("");
+    Ok(password)
+}
+
+/// Returns a registry's name in image references, given that name, a URL or an alias of Docker Hub.
+pub(super) fn host(registry: &str) -> &str {
     let rest = registry.split_once("://").map_or(registry, |(_, rest)| rest);
     match rest.split('/').next().unwrap_or(rest) {
         "index.docker.io" | "registry-1.docker.io" => "docker.io",
