@@ -9,7 +9,10 @@ use proto::model::{NodeDescription, log::LogConfig};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use storage::sealed::DataKey;
 use tokio::{net::UnixStream, sync::mpsc};
-use worker_core::{disk::DiskMarks, etc_files::DnsDefaults, user_map::UserMap};
+use worker_core::{
+    container_defaults::ContainerDefaults, disk::DiskMarks, etc_files::DnsDefaults, network::Ipv4Subnet,
+    user_map::UserMap,
+};
 use worker_images::{ImageStore, Mirror};
 use worker_network::NetworkConfig;
 
@@ -41,6 +44,10 @@ pub struct WorkerConfig {
     pub log: LogConfig,
     /// The DNS settings of containers that have none of their own.
     pub dns: DnsDefaults,
+    /// The defaults for other options of containers.
+    pub container_defaults: ContainerDefaults,
+    /// The configured IPv4 subnet of the network `bridge`.
+    pub bridge_subnet: Option<Ipv4Subnet>,
     /// Its network; also names the node.
     pub network: NetworkConfig,
     /// The daemon's sockets, which containers may mount.

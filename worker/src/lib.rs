@@ -90,10 +90,12 @@ pub use storage::volumes::{
 pub use task_store::ledger_dir;
 pub use worker::{Handle, Worker, WorkerError};
 pub use worker_core::{
+    container_defaults::ContainerDefaults,
     disk::DiskMarks,
     dns::Nameserver,
     edge::traffic::{Counts as RequestCounts, RequestSeries, SeriesKey},
     etc_files::DnsDefaults,
+    network::{Ipv4Subnet, local::AddressPool},
     own_task::{FindError, is_own},
     plugin,
     renewal::Certificate,

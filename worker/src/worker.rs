@@ -12,6 +12,7 @@ use crate::{
     executor::{Executor, Node, apparmor, networks_of, remove, reopen_name_server, task_files::TaskFiles},
     ledger::LedgerError,
     load::Monitor,
+    network::local_subnets::move_bridge,
     network::{host_routes::surrounded, kernel::NodeKernel, networks::Networks},
     recover::{RecoverError, Recovered, recover, with_mounts},
     session::{Sessions, network_checks::NetworkChecks},
@@ -231,7 +232,7 @@ impl Worker {
         Box::pin(Self::take_over(config, facilities))
     }
 
-    async fn take_over(config: WorkerConfig, facilities: Facilities) -> Result<Self, WorkerError> {
+    async fn take_over(mut config: WorkerConfig, facilities: Facilities) -> Result<Self, WorkerError> {
         let node_id: NodeId = config.network.node_id.parse()?;
         let node_short = NodeShort::of(&config.network.engine_id)?.as_str().to_owned();
         let runtime_config = RuntimeConfig {
@@ -263,6 +264,13 @@ impl Worker {
                 warn!("containers run without AppArmor: install the package that provides apparmor_parser")
             }
             Err(error) => warn!(error = %Chain(&error), "cannot start containers with AppArmor"),
+        }
+        if let Some(subnet) = config.bridge_subnet.filter(|subnet| *subnet != config.network.ipv4) {
+            let ledger = ledger.clone();
+            let local = blocking(move || ledger.local_networks()).await?;
+            if let Err(error) = move_bridge(&mut config.network, subnet, &recovered, &local) {
+                warn!(%subnet, current = %config.network.ipv4, error = %Chain(&error), "bip is not applied");
+            }
         }
         let Recovered { tasks, own, found, running, adopted, networks, strays } = recovered;
         let network_config = NetworkConfig { data_path: data_path.config(), ..config.network.clone() };

@@ -49,5 +49,7 @@ pub use machine::hostname;
 pub use manager::recovery::{autolock, backup};
 pub use metrics::metrics_addr;
 pub use run::{DaemonError, run};
-pub use worker::{DEVICE_FOLDERS, DiskMarks, DnsDefaults, Nameserver, Remapping};
+pub use worker::{
+    AddressPool, ContainerDefaults, DEVICE_FOLDERS, DiskMarks, DnsDefaults, Ipv4Subnet, Nameserver, Remapping,
+};
 pub use worker_images::Mirror;

@@ -98,8 +98,8 @@ pub async fn find_container(backend: &Backend, name: &str) -> Result<ResolvedCon
     })
 }
 
-/// Begins to do something with a container. Where the managers can be asked they write down who does something to one of a
-/// service, and say whether a privileged program is allowed.
+/// Opens a stream to a container. On a manager, actions on a service's task go through the cluster, which audits them and
+/// checks privileged ones against its allow list.
 pub async fn open(
     backend: &Backend,
     found: &ResolvedContainer,
@@ -107,7 +107,7 @@ pub async fn open(
 ) -> Result<Conversation, ApiError> {
     let task = found.known.task();
     let is_privileged = matches!(&action, Action::Exec(exec) if exec.privileged);
-    let is_theirs = is_privileged || (action.deed().is_some() && !is_own(&task));
+    let is_theirs = !is_own(&task) && (is_privileged || action.deed().is_some());
     if !found.is_here || (is_theirs && (backend.place)() == ClusterMembership::Manager) {
         let (inputs, to_send) = begin(&task.id, action.clone());
         match ContainersClient::<Door>::new(backend.door.clone()).open(to_send).await {

@@ -21,9 +21,9 @@ use proto::{
     error_detail::{self, renamed},
     image_reference::{DEFAULT_TAG, Parts},
     wire::{
-        ContainerRefusal, ContainerState, InfoRequest, InspectImageRequest, PauseContainerRequest,
-        RemoveContainerRequest, RenameContainerRequest, RestartContainerRequest, StartContainerRequest,
-        UnpauseContainerRequest, UpdateContainerRequest, container_output::Kind,
+        ContainerRefusal, ContainerState, InspectImageRequest, PauseContainerRequest, RemoveContainerRequest,
+        RenameContainerRequest, RestartContainerRequest, StartContainerRequest, UnpauseContainerRequest,
+        UpdateContainerRequest, container_output::Kind,
     },
 };
 use serde::Serialize;
@@ -55,9 +55,8 @@ struct Pruned {
 
 /// Creates a container. If its image is missing, clients pull it and retry.
 pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
-    let mut body: CreateBody = call.json().await?;
+    let body: CreateBody = call.json().await?;
     reject_windows(&body.host_config)?;
-    let runtime_warning = resolve_runtime(backend, &mut body.host_config).await?;
     let (name, image) = (call.query.get("name").unwrap_or_default(), body.image.clone());
     let (request, mut warnings) = create::read(name, body)?;
     check_image(backend, &image, call.query.get("platform")).await?;
@@ -71,7 +70,6 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
             return Err(name_error(backend, name, renamed(status, field_names::of_container)).await);
         }
     };
-    warnings.extend(runtime_warning);
     warnings.extend(created.warnings);
     Ok(ApiResponse::json(StatusCode::CREATED, &Created { id: created.id, warnings }))
 }
@@ -80,15 +78,6 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
 fn is_missing_container(status: &Status) -> bool {
     let mut objects = error_detail::details(status).into_iter().filter_map(|detail| detail.object);
     status.code() == Code::NotFound && objects.any(|object| object.kind == "container")
-}
-
-/// Replaces Docker's default runtime if the node does not have it, and returns the warning.
-async fn resolve_runtime(backend: &Backend, host: &mut HostConfig) -> Result<Option<String>, ApiError> {
-    if !host.names_default_runtime() {
-        return Ok(None);
-    }
-    let node = backend.node().info(InfoRequest {}).await?.into_inner();
-    Ok(node.description.and_then(|description| host.replace_default_runtime(&description.runtimes)))
 }
 
 fn reject_windows(host: &HostConfig) -> Result<(), ApiError> {
@@ -267,10 +256,11 @@ pub async fn remove(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErr
     let known = find_here(backend, &call.name).await?;
     let (container, force) = (known.id().to_owned(), call.query.flag("force"));
     if known.is_running() && !force {
+        // Clients match the wording of Docker 20.10, or that of 25 and later.
         let step = if known.state() == ContainerState::Paused { "Unpause and then stop" } else { "Stop" };
         return Err(ApiError::conflict(format!(
-            "You cannot remove a {} container {container}. {step} the container before attempting removal or force remove",
-            known.state_name()
+            "You cannot remove a {state} container {container}. {step} the container before attempting removal or force remove (container is {state})",
+            state = known.state_name()
         )));
     }
     let request = RemoveContainerRequest { container, force, volumes: call.query.flag("v") };

@@ -137,6 +137,18 @@ pub struct DaemonArgs {
     /// /etc/resolv.conf]
     #[arg(long = "dns-option", value_name = "OPTION")]
     pub dns_options: Vec<String>,
+    /// Gateway and prefix length of the network 'bridge', such as 10.210.0.1/24 [default: a free private subnet]
+    #[arg(long, value_name = "CIDR")]
+    pub bip: Option<String>,
+    /// Pool for the subnets of local networks, such as base=10.10.0.0/16,size=24 (repeatable)
+    #[arg(long = "default-address-pool", value_name = "POOL")]
+    pub default_address_pools: Vec<String>,
+    /// Resource limit for containers that do not set it (NAME=SOFT[:HARD]; repeatable)
+    #[arg(long = "default-ulimit", value_name = "ULIMIT")]
+    pub default_ulimits: Vec<String>,
+    /// Size of /dev/shm for containers that specify none [default: 64m]
+    #[arg(long, value_name = "SIZE")]
+    pub default_shm_size: Option<String>,
     /// Logging driver for containers that specify none: json-file, local, syslog, journald, gelf, fluentd or
     /// none [default: json-file]
     #[arg(long, value_name = "DRIVER")]

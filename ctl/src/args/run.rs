@@ -112,7 +112,7 @@ pub struct CreateArgs {
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set)]
     #[arg(hide_possible_values = true, value_name = "BOOL")]
     pub init: Option<bool>,
-    /// Seconds to wait for the container to stop before killing it [default: 10]
+    /// Seconds to wait for the container to stop before killing it, or -1 for no limit [default: 10]
     #[arg(long, value_name = "SECONDS")]
     pub stop_timeout: Option<String>,
     /// Windows only; `default` is accepted for Docker compatibility.

@@ -1,6 +1,7 @@
 //! `shoal daemon`: settings from flags and file, logging, signals, then the daemon itself.
 
 mod dashboard;
+pub(crate) mod defaults;
 mod repeats;
 mod shutdown;
 
@@ -79,6 +80,10 @@ pub struct File {
     dns: Vec<String>,
     dns_search: Vec<String>,
     dns_options: Vec<String>,
+    bip: Option<String>,
+    default_address_pools: Vec<String>,
+    default_ulimits: Vec<String>,
+    default_shm_size: Option<String>,
     log_driver: Option<String>,
     log_opts: Vec<String>,
     log_level: Option<String>,
@@ -184,6 +189,16 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
     let dns =
         [(args.dns, file.dns), (args.dns_search, file.dns_search), (args.dns_options, file.dns_options)];
     let dns = dns_defaults(dns.map(|(flag, key)| if flag.is_empty() { key } else { flag }), &mut problems);
+    let bip = args.bip.or(file.bip).map(|text| defaults::bridge_subnet(&text));
+    let bridge_subnet = problems.take("--bip", bip.transpose()).flatten();
+    let [pools, ulimits] = [
+        (args.default_address_pools, file.default_address_pools),
+        (args.default_ulimits, file.default_ulimits),
+    ]
+    .map(|(flag, key)| if flag.is_empty() { key } else { flag });
+    let address_pools = problems.take_all("--default-address-pool", pools.iter().map(|pool| pool.parse()));
+    let container_defaults =
+        defaults::containers(&ulimits, args.default_shm_size.or(file.default_shm_size), &mut problems);
     let log_opts = if args.log_opts.is_empty() { file.log_opts } else { args.log_opts };
     let log = log(args.log_driver.or(file.log_driver), &log_opts, &mut problems);
     let log_level = args.log_level.or(file.log_level);
@@ -227,6 +242,9 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
         alert_delay,
         log,
         dns,
+        container_defaults,
+        bridge_subnet,
+        address_pools,
         metrics_addr,
         registry,
         // The program as it runs now, though a newer one may be installed in its place meanwhile.

@@ -19,7 +19,7 @@ pub fn read(text: &str) -> Result<Result<Given, Problems>, serde_json::Error> {
         match options::find(|opt| opt.key == key) {
             Some(opt) if opt.key == "proxies" => proxies(value, &mut given, &mut problems),
             Some(opt) => {
-                given.insert(opt.name, texts(value));
+                given.insert(opt.name, texts(opt.key, value));
             }
             None => problems.add(&key, "unknown key in the dockerd configuration file"),
         }
@@ -49,8 +49,16 @@ fn proxies(value: Value, given: &mut Given, problems: &mut Problems) {
 }
 
 /// What the flag would be given.
-fn texts(value: Value) -> Vec<String> {
+fn texts(key: &str, value: Value) -> Vec<String> {
     match value {
+        Value::Array(pools) if key == "default-address-pools" => pools
+            .iter()
+            .map(|pool| format!("base={},size={}", member(pool, "base"), member(pool, "size")))
+            .collect(),
+        Value::Object(limits) if key == "default-ulimits" => limits
+            .iter()
+            .map(|(name, it)| format!("{name}={}:{}", member(it, "soft"), member(it, "hard")))
+            .collect(),
         Value::Null => Vec::new(),
         Value::Array(values) => values.into_iter().map(text).collect(),
         Value::Object(pairs) => {
@@ -58,6 +66,13 @@ fn texts(value: Value) -> Vec<String> {
         }
         single => vec![text(single)],
     }
+}
+
+/// Returns a member as Go decodes it: its name has any case, and a missing one is zero. A non-object is returned as it is.
+fn member(object: &Value, name: &str) -> String {
+    let Some(members) = object.as_object() else { return object.to_string() };
+    let found = members.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
+    found.map_or_else(|| "0".to_owned(), |(_, value)| text(value.clone()))
 }
 
 fn text(value: Value) -> String {

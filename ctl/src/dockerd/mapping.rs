@@ -4,7 +4,12 @@ use super::{
     Given,
     options::{Fate, OPTIONS, PROXY_OPTIONS},
 };
-use crate::{args::daemon::DaemonArgs, host::Certificates};
+use crate::{
+    args::daemon::DaemonArgs,
+    commands::daemon::defaults::{bridge_subnet, first_host},
+    host::Certificates,
+};
+use ::daemon::AddressPool;
 use proto::model::Problems;
 use std::{
     collections::BTreeMap,
@@ -106,6 +111,8 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
     let metrics_addr = last("metrics-addr");
     let userns_remap = last("userns-remap");
     let log_driver = last("log-driver");
+    let bip = last("bip").and_then(|text| usable_bip(text, &mut notes));
+    let default_shm_size = last("default-shm-size");
     // An empty name means nobody but root.
     let docker_group = take("group").pop();
 
@@ -114,7 +121,18 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
         docker_hosts.push(HOST.to_owned());
     }
     let runtimes = take("add-runtime").iter().map(|text| runtime(text, machine)).collect::<Vec<_>>();
+    // A file that is valid for Docker, as with an IPv6 pool, must not stop the daemon.
+    let mut default_address_pools = take("default-address-pool");
+    default_address_pools.retain(|pool| {
+        pool.parse::<AddressPool>()
+            .inspect_err(|error| notes.push(format!("--default-address-pool is ignored: {error}")))
+            .is_ok()
+    });
     let daemon = DaemonArgs {
+        bip,
+        default_address_pools,
+        default_shm_size,
+        default_ulimits: take("default-ulimit"),
         data_dir,
         run_dir,
         docker_socket: Some("none".into()),
@@ -143,6 +161,17 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
         ..DaemonArgs::default()
     };
     problems.finish(Wanted { daemon, pid_file, proxies, validate, notes })
+}
+
+/// Adapts a `bip` that only Docker supports, with a note. A malformed one stays, to be rejected.
+fn usable_bip(text: String, notes: &mut Vec<String>) -> Option<String> {
+    let Ok(given) = text.parse() else { return Some(text) };
+    let first = first_host(given).to_string();
+    bridge_subnet(&first).inspect_err(|error| notes.push(format!("--bip is ignored: {error}"))).ok()?;
+    if first != text {
+        notes.push(format!("--bip {text}: the gateway is the subnet's first address, {first}"));
+    }
+    Some(first)
 }
 
 /// Docker takes a registry's URL for its name.

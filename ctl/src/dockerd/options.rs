@@ -54,7 +54,7 @@ pub const PROXY_OPTIONS: [(&str, &str); 3] =
     [("http-proxy", "HTTP_PROXY"), ("https-proxy", "HTTPS_PROXY"), ("no-proxy", "NO_PROXY")];
 
 const NO_BRIDGE: &str =
-    "there is no configurable default bridge: use 'docker network create' for networks with custom subnets";
+    "only --bip applies to the default bridge: use 'docker network create' for other settings";
 const RULES: &str =
     "networks and published ports use separate nftables tables, which do not override other firewall rules";
 const OF_SERVICES: &str = "set it per service, with the option of the same name";
@@ -71,7 +71,7 @@ pub const OPTIONS: &[Opt] = &[
     opt("api-cors-header", One, PassedOver("cross-origin requests to the API are not supported")),
     known_as(None, "authorization-plugins", opt("authorization-plugin", Many, Refused(&[], "authorization plugins are not supported, so every request would be allowed: restrict the socket to users trusted with root access"))),
     opt("allow-direct-routing", Switch, PassedOver(NO_BRIDGE)),
-    opt("bip", One, PassedOver(NO_BRIDGE)),
+    opt("bip", One, Honoured("Gateway and prefix length of the default bridge network")),
     opt("bip6", One, PassedOver(NO_BRIDGE)),
     opt("bridge-accept-fwmark", One, PassedOver(NO_BRIDGE)),
     known_as(None, "cdi-spec-dirs", opt("cdi-spec-dir", Many, Honoured("Directory of CDI device specifications [default: /etc/cdi and /var/run/cdi]"))),
@@ -86,15 +86,15 @@ pub const OPTIONS: &[Opt] = &[
     opt("cri-containerd", Switch, PassedOver(NO_CONTAINERD)),
     opt("data-root", One, Honoured("Directory for persistent state, which is stored in its 'shoal' subdirectory [default: /var/lib/shoal]")),
     known_as(Some('D'), "debug", opt("debug", Switch, Honoured("Enable debug logging"))),
-    known_as(None, "default-address-pools", opt("default-address-pool", Many, PassedOver("subnets come from the cluster's address pools: 'swarm init --default-addr-pool'"))),
-    opt("default-cgroupns-mode", One, PassedOver("containers have a private cgroup namespace unless they set --cgroupns")),
+    known_as(None, "default-address-pools", opt("default-address-pool", Many, Honoured("IPv4 pool for the subnets of local networks, as base=CIDR,size=LENGTH"))),
+    opt("default-cgroupns-mode", One, PassedOver("set it per container, with --cgroupns")),
     opt("default-gateway", One, PassedOver(NO_BRIDGE)),
     opt("default-gateway-v6", One, PassedOver(NO_BRIDGE)),
     opt("default-ipc-mode", One, PassedOver("containers have a private IPC namespace unless they set --ipc")),
     known_as(None, "default-network-opts", opt("default-network-opt", Many, PassedOver("set it per network, with --opt"))),
     opt("default-runtime", One, Refused(&["runc", "io.containerd.runc.v2", "shoal"], "the default is always the built-in runtime: register another with --add-runtime, and select it per service with --runtime")),
-    opt("default-shm-size", One, PassedOver("set it per service, with --shm-size")),
-    known_as(None, "default-ulimits", opt("default-ulimit", Many, PassedOver("set it per service, with --ulimit"))),
+    opt("default-shm-size", One, Honoured("Size of /dev/shm for containers that specify none [default: 64m]")),
+    known_as(None, "default-ulimits", opt("default-ulimit", Many, Honoured("Resource limit for containers that do not set it, as NAME=SOFT[:HARD]"))),
     opt("dns", Many, Honoured("DNS server for containers that specify none")),
     known_as(None, "dns-opts", opt("dns-opt", Many, Honoured("DNS resolver option for containers that specify none"))),
     opt("dns-search", Many, Honoured("DNS search domain for containers that specify none")),
@@ -156,7 +156,7 @@ pub const OPTIONS: &[Opt] = &[
     opt("userland-proxy-path", One, PassedOver("published ports work on loopback without a proxy")),
     opt("userns-remap", One, Honoured("Host user that root in containers maps to: default, or USER[:GROUP] from /etc/subuid")),
     opt("validate", Switch, Honoured("Validate the options and the configuration file, then exit")),
-    opt("builder", InFileOnly, PassedOver("building images is not supported")),
+    opt("builder", InFileOnly, PassedOver("the build cache has its own size limit")),
     opt("proxies", InFileOnly, Honoured("Object with the keys http-proxy, https-proxy and no-proxy")),
 ];
 

@@ -214,3 +214,13 @@ fn every_flag_of_docker_20_10_is_known() {
         .collect();
     assert_eq!(unknown, [""; 0]);
 }
+
+#[test]
+fn address_settings_that_only_docker_supports_give_notes() {
+    let json = r#"{"bip": "192.168.1.5/24",
+        "default-address-pools": [{"Base": "10.9.0.0/16", "Size": 24}, {"base": "fd00::/48", "size": 64}]}"#;
+    let Wanted { daemon, notes, .. } = asked("", json).unwrap();
+    assert_eq!(daemon.bip.unwrap(), "192.168.1.1/24");
+    assert_eq!(daemon.default_address_pools, ["base=10.9.0.0/16,size=24"]);
+    assert!(notes[0].contains("192.168.1.1") && notes[1].contains("fd00::/48"), "{notes:?}");
+}

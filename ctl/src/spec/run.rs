@@ -6,8 +6,9 @@ use crate::{
         run::CreateArgs,
         service::{self, ProcessArgs, TaskArgs, WaitArgs},
     },
-    parse::{bind, entrypoint, number, standalone, tmpfs},
+    parse::{bind, entrypoint, standalone, tmpfs},
 };
+use docker_core::container::create::stop_timeout_ms;
 use proto::{
     error_detail,
     model::{
@@ -67,8 +68,9 @@ pub fn create_container(
     let endpoints = endpoints::apply(&args.network, task, &mut options, &mut problems);
     let container = task.container.get_or_insert_default();
     add_mounts(args, directory, container, &mut problems);
-    let grace = given(&mut problems, "--stop-timeout", &args.stop_timeout, number::count);
-    container.stop_grace_period_ms = grace.map(|seconds| u64::from(seconds) * 1000);
+    let seconds = |text: &str| text.parse().map_err(|_| "expected a number of seconds, or -1 for no limit");
+    let grace = given(&mut problems, "--stop-timeout", &args.stop_timeout, seconds);
+    container.stop_grace_period_ms = grace.map(stop_timeout_ms);
     // For a service, an empty entrypoint selects the image's.
     if is_valid && args.container.entrypoint.is_some() && container.entrypoint.is_empty() {
         problems.take("--entrypoint", entrypoint::leave_out(container));

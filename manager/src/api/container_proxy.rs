@@ -20,7 +20,7 @@ use proto::wire::{
 };
 use proto::{
     error_detail::StatusExt,
-    model::{Confinement, NodeId, TaskId, User, UserRole},
+    model::{NodeId, TaskId, User, UserRole},
     wire::{ErrorObject, ErrorReason},
 };
 use std::{
@@ -177,12 +177,6 @@ async fn first_request(inputs: &mut Streaming<ContainerInput>) -> Result<Contain
         return Err(Status::invalid_argument("the first message must be the request"));
     };
     Ok(request)
-}
-
-/// Refuses a container that people run on this node beside the services, if the cluster lets no service have one that is
-/// confined so little.
-pub fn check_confinement(state: &State, confinement: &Confinement) -> Result<(), Status> {
-    container::check_confinement(state, confinement).map_err(of_container)
 }
 
 /// Where the container is with which this may be done.

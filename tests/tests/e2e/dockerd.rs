@@ -35,7 +35,12 @@ fn two_daemons_on_one_machine_are_started_with_dockers_flags_and_files() -> Resu
     let Some(client) = clients.last() else { return Ok(()) };
     let machine = Machine::new()?;
     let file = machine.text("daemon.json");
-    let settings = json!({ "labels": ["zone=a"], "insecure-registries": ["r.lan:5000", "10.9.0.0/16"], "registry-mirrors": ["https://m.lan"], "log-driver": "json-file" });
+    let mut settings = json!({ "labels": ["zone=a"], "insecure-registries": ["r.lan:5000", "10.9.0.0/16"], "registry-mirrors": ["https://m.lan"], "log-driver": "json-file" });
+    settings["bip"] = json!("10.210.0.1/24");
+    settings["default-address-pools"] = json!([{ "base": "10.211.0.0/16", "size": 26 }]);
+    settings["default-ulimits"] = json!({ "nofile": { "Name": "nofile", "Soft": 700, "Hard": 900 } });
+    settings["default-shm-size"] = json!("8M");
+    settings["log-opts"] = json!({ "max-file": "7" });
     fs::write(&file, settings.to_string())?;
     let mut first = machine.start("a", &[&USUAL[..], &["--config-file", &file]].concat())?;
     let second = machine.start("b", &USUAL)?;
@@ -69,11 +74,35 @@ fn two_daemons_on_one_machine_are_started_with_dockers_flags_and_files() -> Resu
         let mirrors = if name == "a" { json!(["https://m.lan/"]) } else { json!([]) };
         ensure!(info["RegistryConfig"]["Mirrors"] == mirrors, "{info}");
     }
+    check_defaults(|args| first.docker(client, args))?;
     over_ssh(&machine, client, &first.host())?;
 
     first.docker(client, &["swarm", "leave", "--force"])?;
     first.stop()?;
     ensure!(!pid_file.exists(), "the file of a daemon that has ended is still there");
+    Ok(())
+}
+
+/// Checks that daemon.json applies to networks, tasks and containers, unless they have settings of their own.
+fn check_defaults(docker: impl Fn(&[&str]) -> Result<String>) -> Result<()> {
+    let limits = "sh;-c;echo $(ulimit -n) $(busybox grep shm /proc/mounts | busybox grep -o 'size=[0-9]*k')";
+    let inspected = "{{.HostConfig.ShmSize}} {{len .HostConfig.Ulimits}} {{.HostConfig.LogConfig.Config}}";
+    docker(&["network", "create", "pooled"])?;
+    for (line, expected) in [
+        (
+            "network;inspect;-f;{{(index .IPAM.Config 0).Subnet}};bridge;pooled".to_owned(),
+            "10.210.0.0/24\n10.211.0.0/26",
+        ),
+        (format!("exec;web.1;{limits}"), "700 size=8192k"),
+        (format!("run;--name=plain;test:1;{limits}"), "700 size=8192k"),
+        (format!("run;--rm;--ulimit=nofile=800;--shm-size=64m;test:1;{limits}"), "800 size=65536k"),
+        (format!("inspect;-f;{inspected};plain"), "8388608 1 map[max-file:7]"),
+        ("rm;plain".to_owned(), "plain"),
+        ("network;rm;pooled".to_owned(), "pooled"),
+    ] {
+        let output = docker(&line.split(';').collect::<Vec<_>>())?;
+        ensure!(output.trim() == expected, "{line}: {output}");
+    }
     Ok(())
 }
 

@@ -57,7 +57,9 @@ fn a_container_goes_through_its_lifecycle_outside_a_cluster() -> Result<()> {
     cli.run_with("cp -q", &["job:/count", &path("count")])?;
     ensure!(fs::read_to_string(path("count"))? == "run\nrun\n", "the writable layer was not kept");
     cli.fails("attach job", "shoal start --attach job")?;
-    cli.mentions("diff job", &["A /count\n", "A /input\n"])?;
+    cli.prints("diff job", "A /count\nA /input")?;
+    let docker_flags = "--rm=true --runtime runc --stop-timeout -1 --read-only";
+    cli.mentions(&format!("run {docker_flags} test:1 cat /.dockerenv /etc/mtab"), &["proc /proc"])?;
     cli.mentions("ps -l -s", &["Exited (0)", "job", "(virtual "])?;
 
     cli.run_with("commit -c", &["LABEL stage=done", "job", "saved:1"])?;

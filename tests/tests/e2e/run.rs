@@ -55,7 +55,7 @@ fn a_command_in_the_foreground_gives_its_output_and_its_code_and_leaves_nothing(
         (&["--entrypoint", "", "test:1"], 125, "--entrypoint"),
         (&["-it", "test:1", "sh"], 1, "standard input is not a terminal"),
         (&["--network", "front", "test:1"], 125, "network `front` was not found"),
-        (&["--privileged", "test:1"], 125, "shoal swarm update --allow privileged"),
+        (&["--privileged", "test:1", "sh", "-c", "exit 4"], 4, ""),
     ];
     for (args, expected, says) in refused {
         let (code, out, err) = run(args)?;

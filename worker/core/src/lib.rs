@@ -40,6 +40,7 @@ pub mod attached;
 pub mod backoff;
 pub mod cdi;
 pub mod connections;
+pub mod container_defaults;
 pub mod disk;
 pub mod dns;
 pub mod edge;

@@ -1,7 +1,7 @@
 //! The details of a container that `inspect` and `ps` show beyond its task.
 
 use crate::{
-    executor::{Node, image_cache::ContainerImage, provision::mounts_of},
+    executor::{Node, image_cache::ContainerImage, mounts::bind_propagation, provision::mounts_of},
     ledger::OwnTask,
     network::endpoints,
 };
@@ -106,6 +106,7 @@ impl Described<'_> {
             resolv_conf_path: text(files.resolv_conf),
             network_namespace_path: text(attachment.map(|attachment| attachment.netns)),
             hostname: program.map(|program| program.hostname.clone()).unwrap_or_default(),
+            log: Some((&task.spec.task.log.or_of_node(&node.log)).into()),
             health_log: node.runs.health_log(task.id),
         }
     }
@@ -137,13 +138,19 @@ impl Described<'_> {
         {
             requested = expanded.task.container.mounts;
         }
-        let mounts: Vec<Mount> = match self.own {
+        let mut mounts: Vec<Mount> = match self.own {
             Some(own) => mounts_of(id, &requested, &image.volumes, &own.options),
             None => {
                 let declared = image.uncovered_volumes(&requested).into_iter().map(anonymous_volume);
                 requested.into_iter().chain(declared).collect()
             }
         };
+        for mount in &mut mounts {
+            if let MountKind::Bind { source, options } = &mut mount.kind {
+                options.propagation =
+                    bind_propagation(options, source.as_ref(), self.node.runtime.dir(id).path());
+            }
+        }
         let describe = |(index, mount): (usize, &Mount)| {
             let host_path = match &mount.kind {
                 MountKind::Bind { source, .. } => source.clone(),

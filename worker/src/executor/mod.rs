@@ -16,7 +16,7 @@ mod last_lines;
 pub(crate) mod limits;
 mod links;
 mod log;
-mod mounts;
+pub(crate) mod mounts;
 pub(crate) mod name_lookup;
 mod node;
 pub(crate) mod of_node;

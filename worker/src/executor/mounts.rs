@@ -3,8 +3,8 @@
 use super::bind_sources::BindSources;
 use crate::storage::volumes::{Origin, Volume, VolumeError, Volumes};
 use proto::model::{
-    BindOptions, Mount, MountKind, Propagation, TaskId, VolumeOptions, VolumePlugin, mount::MountError,
-    mount_options::LOCAL_DRIVER,
+    BindOptions, Mount, MountKind, Propagation, Recursion, TaskId, VolumeOptions, VolumePlugin,
+    mount::MountError, mount_options::LOCAL_DRIVER,
 };
 use std::{
     collections::BTreeMap,
@@ -135,7 +135,8 @@ pub(super) fn resolve(
         let source = match &mount.kind {
             MountKind::Bind { source, options } => {
                 let path = bind_sources.find(source, &mount.target, options.create_source)?;
-                let BindOptions { propagation, recursion, .. } = *options;
+                let (propagation, recursion) =
+                    (bind_propagation(options, &path, container.path()), options.recursion);
                 let origin = StagedOrigin::Path(path);
                 let (at, is_containers) = (at.clone(), false);
                 resolved.staged.push(StagedMount { at, origin, subpath: None, propagation, is_containers });
@@ -173,6 +174,15 @@ pub(super) fn resolve(
         resolved.mounts.push(ResolvedMount { target, read_only, source });
     }
     Ok(resolved)
+}
+
+/// Returns the propagation of a bind mount. As in Docker, a source that contains the daemon's data is `rslave`: a private copy
+/// would keep the mounts of removed containers busy, and hide disks that are mounted later.
+pub(crate) fn bind_propagation(options: &BindOptions, source: &Path, data: &Path) -> Propagation {
+    // Later submounts are writable, which `bind-recursive=readonly` and `disabled` rule out.
+    let is_default = options.propagation == Propagation::RPrivate
+        && matches!(options.recursion, Recursion::Enabled | Recursion::Writable);
+    if is_default && data.starts_with(source) { Propagation::RSlave } else { options.propagation }
 }
 
 /// How the shim makes a volume ready; the volume's folder if there is nothing to be made.
@@ -224,6 +234,22 @@ mod tests {
             volume_driver: "",
         };
         resolve(&Volumes::new(data), &sources, &request).map(|resolved| resolved.mounts)
+    }
+
+    #[test]
+    fn a_bind_that_contains_the_data_directory_receives_later_mounts() {
+        for (source, recursion, expected) in [
+            ("/", Recursion::Enabled, Propagation::RSlave),
+            ("/var/li", Recursion::Enabled, Propagation::RPrivate),
+            ("/", Recursion::ReadOnly, Propagation::RPrivate),
+        ] {
+            let options = BindOptions { recursion, ..Default::default() };
+            assert_eq!(
+                bind_propagation(&options, source.as_ref(), "/var/lib/shoal".as_ref()),
+                expected,
+                "{source}"
+            );
+        }
     }
 
     #[test]

@@ -29,7 +29,9 @@ use std::{
     sync::{Arc, atomic::AtomicBool},
 };
 use tracing::warn;
-use worker_core::{oci_spec::capabilities_from_mask, user_map::UserMap};
+use worker_core::{
+    container_defaults::ContainerDefaults, oci_spec::capabilities_from_mask, user_map::UserMap,
+};
 use worker_images::{ImageStore, PullOptions};
 use worker_logs::Senders;
 use worker_network::Network;
@@ -66,6 +68,7 @@ pub(crate) struct Node {
     pub log_archive: Arc<LogArchive>,
     /// What becomes of output where nobody says it.
     pub log: LogConfig,
+    pub container_defaults: ContainerDefaults,
     /// What the node says of itself.
     pub description: NodeDescription,
     /// Its devices that are described for containers.
@@ -121,6 +124,7 @@ impl Node {
             log_senders: Senders::default(),
             log_archive: Arc::new(LogArchive::new(&config.data_dir)),
             log: config.log.clone(),
+            container_defaults: config.container_defaults.clone(),
             description: config.description.clone(),
             devices: Arc::new(devices),
             users: config.users.clone(),

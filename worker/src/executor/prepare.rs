@@ -173,10 +173,16 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
     /// Does every step, with the task's templates filled in. What was taken until it fails is to be given back by the
     /// caller.
     pub(super) async fn run(self) -> Result<Prepared, PrepareError> {
-        let spec = match self.task.spec.task.edge {
+        let mut spec = match self.task.spec.task.edge {
             true => Some(proxy_spec(&self.task.spec)),
             false => templates::fill(self.task, &self.node.description)?,
         };
+        // A standalone container got the defaults at its creation, and a proxy has its own limits.
+        let defaults = &self.node.container_defaults;
+        if *defaults != Default::default() && !is_own(self.task) && !self.task.spec.task.edge {
+            defaults
+                .apply(&mut spec.get_or_insert_with(|| ServiceSpec::clone(&self.task.spec)).task.container);
+        }
         let Some(spec) = spec else { return self.carry_out().await };
         let task = Task { spec: Arc::new(spec), ..self.task.clone() };
         Preparation { task: &task, ..self }.carry_out().await

@@ -1,13 +1,14 @@
 //! Node-local subnets for this node's containers: chosen once, and kept for as long as its containers may be
 //! running.
 
-use crate::network::host_routes::around;
+use crate::{network::host_routes::around, recover::Recovered};
+use proto::model::Name;
 use std::{
     fs, io,
     path::{Path, PathBuf},
 };
 use tracing::{info, warn};
-use worker_core::network::OwnSubnets;
+use worker_core::network::{Ipv4Subnet, OwnSubnets, choice::overlap, local::LocalNetwork};
 use worker_network::NetworkConfig;
 
 /// The file in the run folder, which goes as the containers do when the machine restarts.
@@ -32,6 +33,45 @@ pub fn own_network(node_id: impl Into<String>, run_dir: impl Into<PathBuf>) -> N
     }
     (config.ipv4, config.ipv6) = (chosen.ipv4, chosen.ipv6);
     config
+}
+
+/// Why the network `bridge` keeps its subnet.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MoveError {
+    #[error(
+        "running containers have addresses in the current subnet: stop them and restart the daemon, or reboot"
+    )]
+    InUse,
+    #[error(
+        "it overlaps network `{0}`: remove that network and restart the daemon, or choose another subnet"
+    )]
+    Overlap(Name),
+    #[error("cannot store it in the run directory")]
+    Store(#[source] io::Error),
+}
+
+/// Changes the IPv4 subnet of the network `bridge`, unless that would disconnect a container. The network must not be open.
+pub(crate) fn move_bridge(
+    config: &mut NetworkConfig,
+    ipv4: Ipv4Subnet,
+    recovered: &Recovered,
+    local: &[LocalNetwork],
+) -> Result<(), MoveError> {
+    if recovered.adopted.iter().any(|container| !container.attachment.addresses.is_empty()) {
+        return Err(MoveError::InUse);
+    }
+    let cluster = recovered
+        .networks
+        .iter()
+        .flat_map(|tables| tables.iter())
+        .map(|(_, it)| (&it.info.name, it.info.ipv4));
+    let mut networks = local.iter().map(|it| (&it.spec.name, it.ipv4)).chain(cluster);
+    if let Some((name, _)) = networks.find(|(_, pool)| overlap(&pool.subnet.into(), &ipv4.net())) {
+        return Err(MoveError::Overlap(name.clone()));
+    }
+    keep(&config.run_dir.join(FILE), &OwnSubnets { ipv4, ipv6: config.ipv6 }).map_err(MoveError::Store)?;
+    config.ipv4 = ipv4;
+    Ok(())
 }
 
 fn kept(path: &Path) -> Option<OwnSubnets> {

@@ -15,10 +15,10 @@ use proto::{
 use std::collections::BTreeMap;
 use worker_core::{
     network::{
-        OwnSubnets, Subnets,
+        Ipv4Subnet, OwnSubnets, Subnets,
         addressing::GATEWAY_IPV6,
         endpoint::BRIDGE,
-        local::{self, LocalNetwork, LocalNetworkError, PREDEFINED, Surroundings},
+        local::{self, AddressPool, LocalNetwork, LocalNetworkError, PREDEFINED, Surroundings},
     },
     plugin::is_plugin,
 };
@@ -27,21 +27,22 @@ use worker_core::{
 type MembersById = BTreeMap<String, Vec<LocalNetworkMember>>;
 
 impl StandaloneContainers {
-    /// Creates a local network and sets it up in the kernel. A default subnet avoids the subnets in `cluster`.
+    /// Creates a local network and sets it up in the kernel. A default subnet is from `pools`, and avoids `cluster`.
     pub async fn create_network(
         &self,
         request: CreateLocalNetworkRequest,
         identity: (NetworkId, Timestamp),
         mut cluster: Vec<IpNet>,
+        pools: Vec<AddressPool>,
     ) -> Result<wire::LocalNetwork, PlaceError> {
         let node = self.0.node.clone();
-        let pools = bridge_pools(&node.network.subnets().await);
-        let bridge: Vec<IpNet> = pools.iter().filter_map(|pool| pool.subnet.parse().ok()).collect();
+        let bridge = bridge_pools(&node.network.subnets().await);
+        let bridge: Vec<IpNet> = bridge.iter().filter_map(|pool| pool.subnet.parse().ok()).collect();
         let store = move || -> Result<LocalNetwork, PlaceError> {
             let _one_at_a_time = node.networks.lock_local();
             let known = node.networks.snapshot();
             cluster.extend(known.tables().iter().map(|(_, table)| IpNet::V4(table.info.ipv4.subnet)));
-            let surroundings = Surroundings { bridge, routes: around().collect(), cluster };
+            let surroundings = Surroundings { bridge, routes: around().collect(), cluster, pools };
             let network = local::create(request, identity, &known.local, &surroundings)?;
             node.ledger.put_local_network(&network)?;
             node.networks.change_local(|networks| networks.insert(network.clone()));
@@ -85,9 +86,12 @@ impl StandaloneContainers {
     }
 
     /// Returns the networks of a node whose engine has not started yet, with the subnets that it would choose.
-    pub fn predefined_networks() -> Vec<wire::LocalNetwork> {
+    pub fn predefined_networks(bridge_subnet: Option<Ipv4Subnet>) -> Vec<wire::LocalNetwork> {
         let OwnSubnets { ipv4, ipv6 } = OwnSubnets::choose(&around().collect::<Vec<_>>());
-        predefined(&Subnets { ipv4, ipv6: Some(ipv6) }, &mut MembersById::new())
+        predefined(
+            &Subnets { ipv4: bridge_subnet.unwrap_or(ipv4), ipv6: Some(ipv6) },
+            &mut MembersById::new(),
+        )
     }
 
     async fn delete_network(&self, id: NetworkId) -> Result<LocalNetwork, PlaceError> {

@@ -89,6 +89,8 @@ impl Node {
             disk_marks: DiskMarks { collect_above: 100, collect_to: 100, refuse_above: 100 },
             log: Default::default(),
             dns: Default::default(),
+            container_defaults: Default::default(),
+            bridge_subnet: None,
             sockets: Default::default(),
             is_daemon_start: true,
             network,

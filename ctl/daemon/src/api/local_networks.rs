@@ -30,10 +30,17 @@ pub async fn create(node: &Node, request: CreateLocalNetworkRequest) -> Result<L
             )));
         }
         cluster.extend(state.networks().map(|network| network.ipv4.subnet));
-        cluster.extend(state.cluster().into_iter().flat_map(|it| it.spec.address_pools.ipv4.clone()));
+        // Configured pools are often inside the cluster's default pool, 10.0.0.0/8.
+        if node.config.address_pools.is_empty() {
+            cluster.extend(state.cluster().into_iter().flat_map(|it| it.spec.address_pools.ipv4.clone()));
+        }
     }
     let cluster = cluster.into_iter().map(Into::into).collect();
-    agent.own().create_network(request, (id, now()), cluster).await.map_err(Status::from)
+    agent
+        .own()
+        .create_network(request, (id, now()), cluster, node.config.address_pools.clone())
+        .await
+        .map_err(Status::from)
 }
 
 /// Lists the predefined and the local networks.
@@ -43,7 +50,7 @@ pub async fn list(
 ) -> Result<ListLocalNetworksResponse, Status> {
     let networks = match node.existing_engine().await? {
         Some(agent) => agent.own().list_networks().await?,
-        None => StandaloneContainers::predefined_networks(),
+        None => StandaloneContainers::predefined_networks(node.config.bridge_subnet),
     };
     Ok(ListLocalNetworksResponse { networks })
 }

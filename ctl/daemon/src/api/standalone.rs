@@ -5,12 +5,8 @@ use crate::{
     node::Node,
 };
 use futures::{Stream, StreamExt};
-use manager::api::container_proxy::check_confinement;
 use proto::{
-    convert::{
-        SPAN_MAX,
-        standalone::{ContainerRequest, container_request},
-    },
+    convert::{SPAN_MAX, standalone::container_request},
     error_chain::full_chain,
     error_detail::StatusExt,
     model::{Alias, Name, Problems, Signal, Task, TaskId, Timestamp},
@@ -61,9 +57,11 @@ pub async fn create(node: &Node, request: CreateContainerRequest) -> Result<Crea
         spec.name = generated_name(0)?;
     }
     let joins = joins(&mut spec, endpoints.into_iter().collect())?;
-    let request = container_request(spec, options.unwrap_or_default(), remove_when_ended)?;
+    let warning = replace_default_runtime(node, &mut spec);
+    let mut request = container_request(spec, options.unwrap_or_default(), remove_when_ended)?;
+    request.warnings.extend(warning);
+    node.config.container_defaults.apply(&mut request.spec.task.container);
     let own = node.engine().await?.own().clone();
-    check_policy(node, &request)?;
     let mut new = NewContainer { request, joins, remove_when_ended, stdin };
     let mut attempt = 1;
     loop {
@@ -79,14 +77,14 @@ pub async fn create(node: &Node, request: CreateContainerRequest) -> Result<Crea
     }
 }
 
-/// Applies the cluster's security policy, which only a manager knows.
-fn check_policy(node: &Node, request: &ContainerRequest) -> Result<(), Status> {
-    let Some(manager) = node.snapshot().and_then(|snapshot| snapshot.manager) else { return Ok(()) };
-    let mut confinement = request.spec.task.container.confinement.clone();
-    // Custom lists can expose the same paths as `systempaths=unconfined`.
-    confinement.security.shows_system_paths |=
-        request.options.masked_paths.is_some() || request.options.readonly_paths.is_some();
-    check_confinement(&manager.store().snapshot(), &confinement)
+/// Selects the built-in runtime in place of Docker's default, unless that is registered. Returns a warning if it does.
+fn replace_default_runtime(node: &Node, spec: &mut wire::ServiceSpec) -> Option<String> {
+    let runtime = &mut spec.task.as_mut()?.container.as_mut()?.confinement.as_mut()?.runtime;
+    let is_default = ["runc", "io.containerd.runc.v2"].contains(&runtime.as_str());
+    let name = (is_default && !node.config.runtimes.contains_key(runtime)).then(|| take(runtime))?;
+    Some(format!(
+        "Runtime {name} is not registered, so the built-in runtime is used: register it with --add-runtime {name}=PATH"
+    ))
 }
 
 /// Generates a name. After a collision it ends with the number of the attempt.

@@ -8,7 +8,7 @@ use docker_host::DockerConfig;
 use proto::model::{GenericResources, log::LogConfig};
 use registry::RegistryConfig;
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, time::Duration};
-use worker::{DiskMarks, DnsDefaults, Remapping};
+use worker::{AddressPool, ContainerDefaults, DiskMarks, DnsDefaults, Ipv4Subnet, Remapping};
 use worker_images::Mirror;
 
 /// Where nodes reach a manager unless something else is said.
@@ -64,6 +64,12 @@ pub struct DaemonConfig {
     pub log: LogConfig,
     /// The DNS settings of containers that have none of their own.
     pub dns: DnsDefaults,
+    /// The defaults for other options of containers.
+    pub container_defaults: ContainerDefaults,
+    /// The configured IPv4 subnet of the network `bridge`.
+    pub bridge_subnet: Option<Ipv4Subnet>,
+    /// The pools for the subnets of local networks; empty for the built-in ones.
+    pub address_pools: Vec<AddressPool>,
     /// Where Prometheus finds figures, if anywhere. Whoever reaches it may read them.
     pub metrics_addr: Option<SocketAddr>,
     /// The listener of the cluster's registry, if it is enabled.

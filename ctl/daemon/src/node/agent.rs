@@ -101,6 +101,8 @@ impl Agent {
             sockets: config.sockets(),
             network,
             dns: config.dns.clone(),
+            container_defaults: config.container_defaults.clone(),
+            bridge_subnet: config.bridge_subnet,
             is_daemon_start: !node.engine.has_run.load(Ordering::Relaxed),
         };
         let facilities = Facilities {

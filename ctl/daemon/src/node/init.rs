@@ -105,7 +105,10 @@ impl Node {
             data_path_addr: membership.data_path_addr,
             ..NodeDescription::default()
         };
-        surrounded(description, &network)
+        let mut description = surrounded(description, &network);
+        // The agent may not have applied it yet.
+        description.container_subnets.extend(self.config.bridge_subnet.map(|subnet| subnet.net()));
+        description
     }
 
     async fn found(

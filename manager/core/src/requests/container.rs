@@ -5,7 +5,7 @@ use super::{
     policy::{self, NotAllowed},
 };
 use crate::state::State;
-use proto::model::{Confinement, NodeId, Permission, Task, TaskId, TaskState};
+use proto::model::{NodeId, Permission, Task, TaskId, TaskState};
 use std::sync::Arc;
 
 /// Says why something can't be done with a container.
@@ -71,11 +71,6 @@ fn runs(task: &Arc<Task>) -> bool {
 /// Refuses a privileged program if the cluster lets no service have one.
 pub fn check_privileged(state: &State) -> Result<(), ContainerError> {
     Ok(policy::check_allowed(state, [(Permission::Privileged, "--privileged")].into_iter())?)
-}
-
-/// Refuses a container that people run beside the services if no service could have one that is confined so little.
-pub fn check_confinement(state: &State, confinement: &Confinement) -> Result<(), ContainerError> {
-    Ok(policy::check_allowed(state, confinement.needs())?)
 }
 
 #[cfg(test)]

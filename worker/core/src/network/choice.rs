@@ -61,7 +61,8 @@ fn first_free<T: std::str::FromStr>(candidates: &[&str], around: &[IpNet]) -> Op
     candidates.iter().find(is_free)?.parse().ok()
 }
 
-pub(super) fn overlap(one: &IpNet, other: &IpNet) -> bool {
+/// Whether two subnets share an address.
+pub fn overlap(one: &IpNet, other: &IpNet) -> bool {
     one.contains(other) || other.contains(one)
 }
 

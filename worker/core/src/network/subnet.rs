@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -79,6 +80,11 @@ impl Ipv4Subnet {
     /// Returns the network's own address.
     pub fn network(&self) -> Ipv4Addr {
         self.network
+    }
+
+    /// Converts it to a generic network.
+    pub fn net(&self) -> IpNet {
+        IpNet::new_assert(self.network.into(), self.prefix)
     }
 
     /// Returns the highest host number a container may get; the one above is the broadcast address.

@@ -18,6 +18,7 @@ pub(crate) struct ClientData {
     pub on_build: Option<Vec<String>>,
     pub shell: Vec<String>,
     pub volumes: BTreeSet<String>,
+    pub stop_signal: String,
     /// Seconds; negative for no limit.
     pub stop_timeout: Option<i64>,
     /// Absent unless the container was created through the Docker API.

@@ -116,7 +116,7 @@ impl Config {
             mac_address: sent.mac_address,
             on_build: sent.on_build,
             labels: known.labels(),
-            stop_signal: first_set(&[&spec.stop_signal, &image.stop_signal]),
+            stop_signal: first_set(&[&sent.stop_signal, &spec.stop_signal, &image.stop_signal]),
             stop_timeout: sent.stop_timeout.or(grace),
             shell: sent.shell,
         }

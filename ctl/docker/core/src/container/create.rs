@@ -212,7 +212,7 @@ fn split_env(entries: &[String]) -> (Vec<String>, Vec<String>) {
 }
 
 /// Converts a stop timeout. A negative one means no limit, and becomes the longest that a spec allows.
-fn stop_timeout_ms(seconds: i64) -> u64 {
+pub fn stop_timeout_ms(seconds: i64) -> u64 {
     let timeout = u64::try_from(seconds).map_or(SPAN_MAX, Duration::from_secs).min(SPAN_MAX);
     timeout.as_secs() * 1000
 }
@@ -228,6 +228,7 @@ fn client_data(body: CreateBody) -> ClientData {
         on_build: body.on_build,
         shell: body.shell,
         volumes: body.volumes.into_keys().collect(),
+        stop_signal: body.stop_signal,
         stop_timeout: body.stop_timeout,
         host_config: Some(body.host_config),
     }

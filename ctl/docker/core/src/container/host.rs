@@ -144,22 +144,6 @@ pub(crate) struct DeviceRequest {
 }
 
 impl HostConfig {
-    /// Whether it names Docker's default runtime, which needs no registration there.
-    pub fn names_default_runtime(&self) -> bool {
-        ["runc", "io.containerd.runc.v2"].contains(&self.runtime.as_str())
-    }
-
-    /// Selects the built-in runtime in place of Docker's default, unless that is registered. Returns a warning if it does.
-    pub fn replace_default_runtime(&mut self, registered: &[String]) -> Option<String> {
-        if !self.names_default_runtime() || registered.contains(&self.runtime) {
-            return None;
-        }
-        let name = std::mem::take(&mut self.runtime);
-        Some(format!(
-            "Runtime {name} is not registered, so the built-in runtime is used: register it with --add-runtime {name}=PATH"
-        ))
-    }
-
     /// Returns the error for the Windows-only fields that are set, if there are any.
     pub fn windows_error(&self) -> Option<String> {
         let fields = set_fields(&[

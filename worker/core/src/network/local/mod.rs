@@ -3,6 +3,7 @@
 //! They use the data path of the cluster's `bridge` and `macvlan` drivers, with tables that the node builds itself.
 
 mod error;
+mod pool;
 mod registry;
 mod request;
 #[cfg(test)]
@@ -20,6 +21,7 @@ use proto::wire;
 use serde::{Deserialize, Serialize};
 
 pub use error::LocalNetworkError;
+pub use pool::{AddressPool, AddressPoolError};
 pub use registry::{LocalNetworks, Member};
 pub use request::{Surroundings, create};
 

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::mem;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr};
 use std::ops::RangeInclusive;
 
-use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use ipnet::{IpNet, Ipv6Net};
 use proto::model::{
     IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, NetworkId, NetworkSpec, Problems, Timestamp, field_path as field,
 };
 use proto::wire;
 
-use super::{LocalNetwork, LocalNetworkError, LocalNetworks, is_predefined};
+use super::{AddressPool, LocalNetwork, LocalNetworkError, LocalNetworks, is_predefined, pool};
 use crate::network::choice::overlap;
 use crate::network::endpoint::BRIDGE;
 
@@ -46,6 +46,8 @@ pub struct Surroundings {
     pub routes: Vec<IpNet>,
     /// The cluster's subnets and address pools, which default subnets avoid.
     pub cluster: Vec<IpNet>,
+    /// The daemon's pools for default subnets; empty for the built-in ones.
+    pub pools: Vec<AddressPool>,
 }
 
 /// Returns the network for a request.
@@ -73,7 +75,10 @@ pub fn create(
         around.routes.iter().copied().filter(|route| route.prefix_len() >= ROUTE_PREFIX_MIN).collect();
     let avoided = in_use.iter().map(|(net, _)| net).chain(&routes).chain(&around.cluster);
     let avoided: Vec<IpNet> = avoided.copied().collect();
-    let ipv4 = spec.ipv4_pool.or_else(|| default_ipv4(&avoided)).ok_or(LocalNetworkError::NoFreeSubnet)?;
+    let ipv4 = spec
+        .ipv4_pool
+        .or_else(|| default_ipv4(&around.pools, &avoided))
+        .ok_or(LocalNetworkError::NoFreeSubnet)?;
     let ipv6 = spec.ipv6_pool.or_else(|| spec.ipv6.then(|| default_ipv6(id)));
     let shadows_route = routes.iter().any(|route| overlap(route, &IpNet::V4(ipv4.subnet)));
     let is_routed = spec.leads_out_by_node() && !shadows_route;
@@ -194,12 +199,8 @@ fn take_ipv6_pool(pools: &mut Vec<wire::IpamPool>, problems: &mut Problems) -> O
     Some(Ipv6Pool { subnet, gateway: problems.take(field::GATEWAY, gateway.ok_or_else(outside))? })
 }
 
-/// Returns the first free subnet in Docker's order. 172.17.0.0/16 is left to the default bridge of a Docker Engine.
-fn default_ipv4(avoided: &[IpNet]) -> Option<Ipv4Pool> {
-    let large = (18..=31).map(|second| Ipv4Net::new_assert(Ipv4Addr::new(172, second, 0, 0), 16));
-    let small = (0..16).map(|index| Ipv4Net::new_assert(Ipv4Addr::new(192, 168, index * 16, 0), 20));
-    let is_free = |net: &Ipv4Net| !avoided.iter().any(|other| overlap(other, &IpNet::V4(*net)));
-    let subnet = large.chain(small).find(is_free)?;
+fn default_ipv4(pools: &[AddressPool], avoided: &[IpNet]) -> Option<Ipv4Pool> {
+    let subnet = pool::first_free(pools, avoided)?;
     Some(Ipv4Pool { subnet, gateway: subnet.hosts().next()?, range: subnet })
 }
 

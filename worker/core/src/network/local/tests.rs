@@ -22,6 +22,7 @@ fn created(spec: wire::NetworkSpec, existing: &LocalNetworks) -> Result<LocalNet
         bridge: vec!["172.30.0.0/16".parse().unwrap()],
         // The last two are those of a full-tunnel VPN.
         routes: ["172.18.4.0/24", "0.0.0.0/1", "128.0.0.0/1"].map(|route| route.parse().unwrap()).into(),
+        pools: Vec::new(),
         cluster: vec!["172.19.0.0/16".parse().unwrap()],
     };
     let request = wire::CreateLocalNetworkRequest { spec: Some(spec), ..Default::default() };

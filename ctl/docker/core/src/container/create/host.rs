@@ -79,6 +79,7 @@ pub(super) fn confinement(host: &HostConfig) -> wire::Confinement {
         true => String::new(),
         false => mode.to_owned(),
     };
+    let has_own_shm = ["", "private", "shareable"].contains(&host.ipc_mode.as_str());
     wire::Confinement {
         privileged: host.privileged,
         devices: host.devices.iter().flatten().map(device).collect(),
@@ -89,7 +90,7 @@ pub(super) fn confinement(host: &HostConfig) -> wire::Confinement {
         cgroupns: host.cgroupns_mode.clone(),
         userns: host.userns_mode.clone(),
         // Tools that copy a container send the default size with every IPC mode.
-        shm_size_bytes: Some(host.shm_size).filter(|size| ![0, SHM_SIZE].contains(size)),
+        shm_size_bytes: Some(host.shm_size).filter(|size| *size != 0 && (*size != SHM_SIZE || has_own_shm)),
         security_opts,
         cgroup_parent: host.cgroup_parent.clone(),
         mac_address: String::new(),

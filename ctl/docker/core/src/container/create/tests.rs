@@ -187,15 +187,3 @@ fn health_check_durations_are_zero_or_at_least_a_millisecond() {
         assert_eq!(read("web", body(sent)).is_ok(), is_valid, "{nanos} ns");
     }
 }
-
-#[test]
-fn runc_is_the_built_in_runtime_unless_it_is_registered() {
-    let resolve = |name: &str, registered: &[String]| {
-        let mut host = body(json!({ "HostConfig": { "Runtime": name } })).host_config;
-        let warning = host.replace_default_runtime(registered);
-        (host.runtime, warning.is_some())
-    };
-    assert_eq!(resolve("runc", &[]), (String::new(), true));
-    assert_eq!(resolve("runc", &["runc".to_owned()]), ("runc".to_owned(), false));
-    assert_eq!(resolve("runsc", &[]), ("runsc".to_owned(), false));
-}

@@ -27,7 +27,7 @@ impl HostConfig {
         let (io, cgroup) = (IoLimits::from(task.io.clone()), options.cgroup.clone().unwrap_or_default());
         let (in_memory, mounts): (Vec<&wire::Mount>, Vec<&wire::Mount>) =
             spec.mounts.iter().partition(|mount| mount.kind() == Kind::Tmpfs);
-        let log = log_options(&task.log.clone().unwrap_or_default());
+        let log = log_options(&effective_log(known));
         let weight = |it: wire::DeviceWeight| DeviceWeight { path: it.path, weight: it.weight };
         let request = DeviceRequest {
             driver: "cdi".to_owned(),
@@ -91,7 +91,6 @@ impl HostConfig {
     /// Fills in the defaults, and replaces references to other containers with their resolved form.
     fn fill_defaults(&mut self, known: &KnownContainer) {
         let options = known.options();
-        let driver = known.task_spec().log.as_ref().map(wire::LogConfig::driver).unwrap_or_default();
         for (mode, container, default) in [
             (&mut self.network_mode, &options.network_container, "default"),
             (&mut self.ipc_mode, &options.ipc_container, "private"),
@@ -103,14 +102,32 @@ impl HostConfig {
                 default.clone_into(mode);
             }
         }
-        words::log_driver(driver).clone_into(&mut self.log_config.r#type);
-        if self.shm_size == 0 {
-            self.shm_size = SHM_SIZE;
-        }
+        self.fill_node_defaults(known);
         let name = known.name();
         let links: Vec<String> =
             known.links().map(|(linked, alias)| format!("/{linked}:/{name}/{alias}")).collect();
         self.links = Some(links).filter(|links| !links.is_empty());
+    }
+
+    /// Adds the settings that come from the daemon's configuration, so that a copy of the container has them too.
+    fn fill_node_defaults(&mut self, known: &KnownContainer) {
+        let (log, spec) = (effective_log(known), known.spec());
+        words::log_driver(log.driver()).clone_into(&mut self.log_config.r#type);
+        let requested = log_options(&known.task_spec().log.clone().unwrap_or_default());
+        for (name, value) in
+            log_options(&log).into_iter().filter(|(name, value)| requested.get(name) != Some(value))
+        {
+            self.log_config.config.entry(name.into_owned()).or_insert(value);
+        }
+        if self.shm_size == 0 {
+            self.shm_size = spec.confinement.as_ref().and_then(|it| it.shm_size_bytes).unwrap_or(SHM_SIZE);
+        }
+        for limit in spec.ulimits.iter().filter_map(|text| text.parse().ok()).map(ulimit) {
+            let limits = self.ulimits.get_or_insert_default();
+            if limits.iter().all(|sent| !sent.name.eq_ignore_ascii_case(&limit.name)) {
+                limits.push(limit);
+            }
+        }
     }
 
     /// Sets the fields that an update can change.
@@ -141,6 +158,11 @@ impl HostConfig {
         self.cpuset_cpus = cgroup.cpuset_cpus;
         self.cpuset_mems = cgroup.cpuset_mems;
     }
+}
+
+/// Only the container's node knows its default log driver.
+fn effective_log(known: &KnownContainer) -> wire::LogConfig {
+    known.details().log.clone().or_else(|| known.task_spec().log.clone()).unwrap_or_default()
 }
 
 fn implied_network_mode(known: &KnownContainer) -> String {
