@@ -1,4 +1,4 @@
-//! Compose, Traefik and testcontainers, unmodified, on a node that starts outside a cluster.
+//! Compose, Ansible, Traefik and testcontainers, unmodified, on a node that starts outside a cluster.
 //!
 //! The scenarios are the scripts in `tests/docker/programs`, which also run against dockerd. `deploy/check` installs the
 //! programs in the directories that `DOCKER_BUILD_CLIENTS` and `DOCKER_LIBRARIES` name.
@@ -6,7 +6,8 @@
 use crate::docker_builds::{build_clients, install_plugins};
 use anyhow::{Context, Result, ensure};
 use std::{
-    env,
+    env, fs,
+    os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -55,6 +56,10 @@ fn compose_runs_a_web_database_and_worker_project() -> Result<()> {
     cluster.load(&images::database("redis")?)?;
     install_plugins(&cluster.dir().join("config"), &clients, &["docker-buildx", "docker-compose"])?;
     run(&cluster, &mut script(&cluster, "compose_project.py", Some(&clients))?)?;
+    let links = cluster.dir().join("links");
+    fs::create_dir(&links)?;
+    symlink(tests::cluster::program()?, links.join("docker"))?;
+    run(&cluster, &mut script(&cluster, "cli_plugins.py", Some(&links))?)?;
     cluster.finish()
 }
 
@@ -98,5 +103,15 @@ fn testcontainers_starts_a_container_waits_for_its_port_and_removes_it() -> Resu
     cluster.load_busybox()?;
     let mut command = script(&cluster, "testcontainers_port.py", None)?;
     run(&cluster, command.env("PYTHONPATH", library))?;
+    cluster.finish()
+}
+
+#[test]
+fn a_second_run_of_ansibles_docker_modules_changes_nothing() -> Result<()> {
+    let Some(library) = library("ansible") else { return Ok(()) };
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    let mut command = script(&cluster, "ansible_twice.py", None)?;
+    run(&cluster, command.env("PYTHONPATH", library).env("LC_ALL", "C.UTF-8"))?;
     cluster.finish()
 }
