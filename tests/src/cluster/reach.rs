@@ -54,8 +54,12 @@ impl TestCluster {
         for node in self.names() {
             let is_container = |name: &String| name != "sandbox" && !name.starts_with("net-");
             for container in self.namespaces(&node)?.into_iter().filter(is_container) {
-                // The first link leads to the node's own network, which each node has for itself.
-                let shown = self.sh_on(&node, &container, "ip -oneline address show scope global")?;
+                let shown = match self.sh_on(&node, &container, "ip -oneline address show scope global") {
+                    // The task has exited since the listing.
+                    Err(_) if !self.namespaces(&node)?.contains(&container) => continue,
+                    shown => shown?,
+                };
+                // eth0 is in the node-local network, whose addresses repeat across nodes.
                 let others = shown.lines().filter(|line| !line.contains(" eth0 "));
                 for address in others.filter_map(|line| line.split_whitespace().nth(3)) {
                     let holder = format!("{container} on {node}");

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use std::path::Path;
 use tests::{
-    cluster::TestCluster,
+    cluster::{SOON, TestCluster},
     docker_clients::{docker, docker_clients},
 };
 
@@ -20,7 +20,7 @@ fn dockers_client_manages_networks_secrets_configs_and_nodes() -> Result<()> {
         let ask = |args: &[&str]| docker(&client, &socket, args);
         networks(&cluster, &ask)?;
         payloads(&cluster, &ask)?;
-        nodes(&ask)?;
+        nodes(&cluster, &ask)?;
         system(&ask)?;
     }
     cluster.finish()
@@ -111,7 +111,7 @@ fn payloads(cluster: &TestCluster, ask: &Ask<'_>) -> Result<()> {
     Ok(())
 }
 
-fn nodes(ask: &Ask<'_>) -> Result<()> {
+fn nodes(cluster: &TestCluster, ask: &Ask<'_>) -> Result<()> {
     is(&ask(&["node", "update", "--availability", "pause", "--label-add", "tier=front", "w1"])?, "w1\n")?;
     let shown = ask(&["node", "inspect", "-f", "{{.Spec.Availability}} {{.Spec.Labels.tier}}", "w1"])?;
     is(&shown, "pause front\n")?;
@@ -122,7 +122,9 @@ fn nodes(ask: &Ask<'_>) -> Result<()> {
     ask(&["node", "promote", "w1"])?;
     is(&ask(&["node", "inspect", "-f", "{{.Spec.Role}}", "w1"])?, "manager\n")?;
     ask(&["node", "demote", "w1"])?;
-    refuses(ask(&["node", "rm", "w1"]), "is not down")
+    cluster.wait_until("w1 is demoted", SOON, || {
+        refuses(ask(&["node", "rm", "w1"]), "is not down").map(|()| true)
+    })
 }
 
 fn system(ask: &Ask<'_>) -> Result<()> {
