@@ -60,6 +60,7 @@ fn a_container_goes_through_its_lifecycle_outside_a_cluster() -> Result<()> {
     cli.prints("diff job", "A /count\nA /input")?;
     let docker_flags = "--rm=true --runtime runc --stop-timeout -1 --read-only";
     cli.mentions(&format!("run {docker_flags} test:1 cat /.dockerenv /etc/mtab"), &["proc /proc"])?;
+    cli.fails("run --rm -v /:/host:ro,rprivate test:1 cat /missing", "rslave instead of rprivate")?;
     cli.mentions("ps -l -s", &["Exited (0)", "job", "(virtual "])?;
 
     cli.run_with("commit -c", &["LABEL stage=done", "job", "saved:1"])?;

@@ -57,9 +57,10 @@ pub async fn create(node: &Node, request: CreateContainerRequest) -> Result<Crea
         spec.name = generated_name(0)?;
     }
     let joins = joins(&mut spec, endpoints.into_iter().collect())?;
-    let warning = replace_default_runtime(node, &mut spec);
+    let mut warnings = propagation_warnings(node, &spec);
+    warnings.extend(replace_default_runtime(node, &mut spec));
     let mut request = container_request(spec, options.unwrap_or_default(), remove_when_ended)?;
-    request.warnings.extend(warning);
+    request.warnings.extend(warnings);
     node.config.container_defaults.apply(&mut request.spec.task.container);
     let own = node.engine().await?.own().clone();
     let mut new = NewContainer { request, joins, remove_when_ended, stdin };
@@ -75,6 +76,25 @@ pub async fn create(node: &Node, request: CreateContainerRequest) -> Result<Crea
             Err(error) => return Err(status(error)),
         }
     }
+}
+
+/// Warns of each explicit `rprivate` that the node replaces. A stored spec does not distinguish it from the default.
+fn propagation_warnings(node: &Node, spec: &wire::ServiceSpec) -> Vec<String> {
+    let mounts = spec.task.iter().flat_map(|task| &task.container).flat_map(|container| &container.mounts);
+    let is_replaced = |mount: &&wire::Mount| {
+        node.config.data_dir.starts_with(&mount.source)
+            && mount.bind.as_ref().is_some_and(|bind| {
+                bind.propagation == "rprivate" && !["readonly", "disabled"].contains(&bind.recursive.as_str())
+            })
+    };
+    let warning = |mount: &wire::Mount| {
+        format!(
+            "Bind source {} contains the daemon's data directory, so it is rslave instead of rprivate: use \
+             bind-recursive=readonly or disabled to keep it private",
+            mount.source
+        )
+    };
+    mounts.filter(is_replaced).map(warning).collect()
 }
 
 /// Selects the built-in runtime in place of Docker's default, unless that is registered. Returns a warning if it does.
