@@ -9,12 +9,13 @@ use rustix::{
     io::Errno,
 };
 use std::{
+    collections::HashMap,
     ffi::OsStr,
     fs::File,
     io::{self, Read, Write},
     os::{
         fd::{AsFd, BorrowedFd},
-        unix::ffi::OsStrExt,
+        unix::{ffi::OsStrExt, fs::MetadataExt},
     },
     path::{Path, PathBuf},
 };
@@ -26,7 +27,7 @@ const PSEUDO_FILESYSTEMS: [i128; 4] = [0x9fa0, 0x6265_6572, 0x0027_e0eb, 0x6367_
 /// Archives `path` as `name`, where `.` means a directory's content. Symlinks are not followed. Sockets, FIFOs and
 /// devices in a directory are omitted.
 pub fn pack(path: &Path, name: &Path, keep_owners: bool, to: impl Write) -> Result<(), FilesError> {
-    let mut packer = Packer { archive: Builder::new(to), keep_owners };
+    let mut packer = Packer { archive: Builder::new(to), keep_owners, linked: HashMap::new() };
     let stat = statat(CWD, path, AtFlags::SYMLINK_NOFOLLOW).map_err(FilesError::read(path))?;
     match FileType::from_raw_mode(stat.st_mode) {
         FileType::Symlink => packer.add_symlink(CWD, path, name, &stat).map_err(FilesError::read(path))?,
@@ -45,6 +46,8 @@ fn is_pseudo(filesystem: StatFs) -> bool {
 struct Packer<W: Write> {
     archive: Builder<W>,
     keep_owners: bool,
+    /// The first name of each file that has several, by device and inode.
+    linked: HashMap<(u64, u64), PathBuf>,
 }
 
 impl<W: Write> Packer<W> {
@@ -112,6 +115,14 @@ impl<W: Write> Packer<W> {
         let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = File::from(openat(parent, path, flags, Mode::empty())?);
         let stat = fstat(&file)?;
+        if stat.st_nlink > 1 {
+            let (metadata, mut header) = (file.metadata()?, self.header(EntryType::Link, &stat));
+            let first =
+                self.linked.entry((metadata.dev(), metadata.ino())).or_insert_with(|| name.to_owned());
+            if first != name {
+                return self.archive.append_link(&mut header, name, first);
+            }
+        }
         let (mut header, size) = (self.header(EntryType::Regular, &stat), stat.st_size.unsigned_abs());
         header.set_size(size);
         let mut content = file.take(size);

@@ -34,6 +34,7 @@ fn a_tree_keeps_its_content_links_and_modes_and_setuid_only_with_its_owners() {
     let links = [("short", "./a//b/."), (long.as_str(), long.as_str()), ("absolute", "/missing")];
     fs::create_dir_all(source.path().join("a/b")).unwrap();
     fs::write(source.path().join(&file), "content").unwrap();
+    fs::hard_link(source.path().join(&file), source.path().join("a/b/hard")).unwrap();
     fs::set_permissions(source.path().join(&file), PermissionsExt::from_mode(0o4750)).unwrap();
     fs::set_permissions(source.path().join("a"), PermissionsExt::from_mode(0o751)).unwrap();
     fs::File::open(source.path().join("a")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
@@ -48,7 +49,7 @@ fn a_tree_keeps_its_content_links_and_modes_and_setuid_only_with_its_owners() {
         assert_eq!(copy.join(&file).metadata().unwrap().mode() & 0o7777, mode);
         let directory = copy.join("a").metadata().unwrap();
         assert_eq!((directory.mode() & 0o7777, directory.mtime()), (0o751, 0));
-        assert!(copy.join("a/b").is_dir());
+        assert_eq!(copy.join("a/b/hard").metadata().unwrap().nlink(), 2);
         for (link, target) in links {
             assert_eq!(fs::read_link(copy.join(link)).unwrap().as_os_str(), target);
         }
