@@ -56,20 +56,21 @@ pub fn check(spec: &Value, problems: &mut Problems) {
 fn is_given(value: &Value, path: &str) -> bool {
     let (name, rest) = path.split_once('/').unwrap_or((path, ""));
     match value {
-        _ if path.is_empty() => !is_nothing(value),
+        _ if path.is_empty() => !is_unset(value),
         Value::Array(items) if name == "*" => items.iter().any(|item| is_given(item, rest)),
         _ => value.get(name).is_some_and(|value| is_given(value, rest)),
     }
 }
 
-fn is_nothing(value: &Value) -> bool {
+/// Whether a value is one of Go's zero values, which select the default.
+pub(crate) fn is_unset(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Bool(is_set) => !is_set,
         Value::Number(number) => number.as_f64() == Some(0.0),
         Value::String(text) => text.is_empty(),
         Value::Array(items) => items.is_empty(),
-        Value::Object(members) => members.values().all(is_nothing),
+        Value::Object(members) => members.values().all(is_unset),
     }
 }
 

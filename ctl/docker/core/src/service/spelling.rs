@@ -8,7 +8,7 @@ use super::{
     Spec,
     read::{from_json, to_json},
 };
-use crate::members;
+use crate::{members, unsupported::is_unset};
 use proto::{model, wire};
 use serde_json::{Map, Value};
 use std::mem::take;
@@ -97,18 +97,6 @@ fn contains(normalized: &Value, sent: &Value) -> bool {
         }
         (Value::Number(one), Value::Number(other)) if one.as_f64() == other.as_f64() => true,
         _ => normalized == sent || is_unset(sent),
-    }
-}
-
-/// Whether a value is one of Go's zero values, which select the default.
-fn is_unset(value: &Value) -> bool {
-    match value {
-        Value::Null => true,
-        Value::Bool(is_set) => !is_set,
-        Value::Number(number) => number.as_f64() == Some(0.0),
-        Value::String(text) => text.is_empty(),
-        Value::Array(items) => items.is_empty(),
-        Value::Object(members) => members.is_empty(),
     }
 }
 
