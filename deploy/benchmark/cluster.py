@@ -12,7 +12,7 @@ RUN_FOLDER = "/run/shoal"
 DATA_FOLDER = "/var/lib/shoal"
 # A number that no other process on the machine is likely to sleep for: it tells ours apart.
 SLEEP = ("/bin/sleep", "1000099")
-# How long a call may take before it is tried again: as long as Swarm's script waits for an answer.
+# How long a call may take before it is tried again.
 CALL_TIMEOUT = 2.0
 
 
@@ -70,7 +70,7 @@ class Cluster:
         done = subprocess.run([self.program, *words], capture_output=True, text=True, timeout=timeout,
                               stdin=subprocess.DEVNULL)
         if done.returncode:
-            raise CallFailed(f"shoal {' '.join(words)}: {done.stderr.strip()}")
+            raise CallFailed(f"{os.path.basename(self.program)} {' '.join(words)}: {done.stderr.strip()}")
         return done.stdout
 
     def cli(self, *words, via="m1", timeout=30.0):

@@ -30,9 +30,10 @@ class Connection(http.client.HTTPConnection):
         self.sock.connect(self.path)
 
 
-def call(path, method, target, body=None):
+def call(path, method, target, body=None, timeout=60):
     """One call over a connection of its own, as command lines make it."""
     connection = Connection(path)
+    connection.timeout = timeout
     try:
         sent = None if body is None else json.dumps(body)
         connection.request(method, f"/v1.41{target}", sent, {"Content-Type": "application/json"})

@@ -1,4 +1,4 @@
-"""What is done to the nodes of a development cluster: the same as Swarm's script does to its own."""
+"""What is done to the nodes of a development cluster, or of Swarm."""
 
 import os
 import signal

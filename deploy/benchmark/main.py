@@ -4,14 +4,13 @@ import argparse
 import os
 import subprocess
 import sys
-import tempfile
 import time
 
 import measures
 from cluster import CallFailed, Cluster, NameTaken
 from report import table
 from samples import Samples
-from swarm import PeerMissing, Swarm
+from swarm import Swarm
 
 SETTLE_SECONDS = 10
 # What a measure may fail with; anything else is a fault of the benchmark itself.
@@ -20,7 +19,7 @@ FAILURES = (CallFailed, TimeoutError, OSError, subprocess.SubprocessError, StopI
 
 def arguments():
     parser = argparse.ArgumentParser(prog="bench", add_help=False)
-    for internal in ("--program", "--image", "--repository"):
+    for internal in ("--program", "--image", "--layer", "--repository"):
         parser.add_argument(internal, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--with-swarm", action="store_true")
     parser.add_argument("--runs", type=int, default=3)
@@ -57,19 +56,18 @@ def take(system, names, samples, measure):
 def main():
     given = arguments()
     names = [name for name in measures.MEASURES if name in given.only]
-    with tempfile.TemporaryDirectory(prefix="shoal-bench-") as folder:
-        try:
-            cluster = Cluster(given.program, given.image)
-            swarm = Swarm(folder) if given.with_swarm else None
-        except (NameTaken, PeerMissing) as error:
-            sys.exit(f"bench: {error}")
-        loads = [("before", os.getloadavg()[0])]
-        ours, peers = Samples("shoal"), Samples("swarm") if swarm else None
-        take(cluster, names, ours, lambda name: measures.MEASURES[name](cluster, ours, given.runs))
-        loads.append(("after Shoal", os.getloadavg()[0]))
-        if swarm:
-            take(swarm, names, peers, lambda name: swarm.measure(name, peers, given.runs))
-            loads.append(("after Swarm", os.getloadavg()[0]))
+    try:
+        cluster = Cluster(given.program, given.image)
+        swarm = Swarm(given.layer, "bb:1") if given.with_swarm else None
+    except (NameTaken, CallFailed) as error:
+        sys.exit(f"bench: {error}")
+    loads = [("before", os.getloadavg()[0])]
+    ours, peers = Samples("shoal"), Samples("swarm") if swarm else None
+    take(cluster, names, ours, lambda name: measures.MEASURES[name](cluster, ours, given.runs))
+    loads.append(("after Shoal", os.getloadavg()[0]))
+    if swarm:
+        take(swarm, names, peers, lambda name: measures.MEASURES[name](swarm, peers, given.runs))
+        loads.append(("after Swarm", os.getloadavg()[0]))
     report = table(ours, peers, loads, given.repository)
     print(report, end="")
     if given.output:

@@ -1,7 +1,7 @@
-"""The measures, taken of our cluster.
+"""The measures, taken of our cluster and of Swarm.
 
 Each begins just before the command (or the fault) and ends with the first poll, 50 ms apart, that
-sees the condition: Swarm's script does the same with its own.
+sees the condition.
 """
 
 import os

@@ -8,14 +8,13 @@ import tempfile
 
 import network_measures
 import network_swarm
-from cluster import NameTaken
+from cluster import CallFailed, NameTaken
 from main import take
 from network_bed import Bed
 from network_https import HttpsCluster, https, peer_versions
 from network_report import table
 from network_wireguard import EncryptedCluster, encryption
 from samples import Samples
-from swarm import PeerMissing
 
 # The last two each need a cluster of their own.
 NAMES = [*network_measures.MEASURES, "https", "encryption"]
@@ -23,7 +22,7 @@ NAMES = [*network_measures.MEASURES, "https", "encryption"]
 
 def arguments():
     parser = argparse.ArgumentParser(prog="bench-network", add_help=False)
-    for internal in ("--program", "--image", "--repository"):
+    for internal in ("--program", "--image", "--layer", "--repository"):
         parser.add_argument(internal, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--with-swarm", action="store_true")
     parser.add_argument("--runs", type=int, default=3)
@@ -47,8 +46,8 @@ def main():
             bed = Bed(given.program, given.image)
             proxies = HttpsCluster(given.program, given.image, folder)
             encrypted = EncryptedCluster(given.program, given.image)
-            swarm = network_swarm.SwarmNetworks(folder) if given.with_swarm else None
-        except (NameTaken, PeerMissing) as error:
+            swarm = network_swarm.SwarmNetworks(given.layer, network_swarm.IMAGE) if given.with_swarm else None
+        except (NameTaken, CallFailed) as error:
             sys.exit(f"bench-network: {error}")
         loads = [("before", os.getloadavg()[0])]
         ours, peers = Samples("shoal"), Samples("swarm") if swarm else None

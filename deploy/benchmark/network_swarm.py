@@ -3,16 +3,12 @@
 Its virtual addresses and published ports need a kernel with IPVS; they are not measured.
 """
 
-import os
-import subprocess
-
 from network_measures import GRACE, gigabits, iperf3, queries_each_second
 from swarm import Swarm
 
-IMAGE = "10.77.0.1:5000/tools:1"
+IMAGE = "tools:1"
 NETWORK = "bench-front"
-# Its nodes 4 and 5 are workers.
-ASKER, ANSWERER = 4, 5
+ASKER, ANSWERER = "w1", "w2"
 START_SECONDS = 60
 
 
@@ -22,16 +18,11 @@ class SwarmNetworks(Swarm):
     def begin(self):
         """Starts the Swarm anew, with a network."""
         super().begin()
-        self.docker(1, "network", "create", "-d", "overlay", "--attachable", NETWORK)
+        self.docker("m1", "network", "create", "-d", "overlay", "--attachable", NETWORK)
 
     def docker(self, node, *words, timeout=START_SECONDS):
         """Runs a command of the docker client against one node and returns what it prints."""
-        done = subprocess.run([os.path.join(self.scripts, "swarm-cluster.sh"), "d", str(node), *words],
-                              env=self.environment, capture_output=True, text=True, timeout=timeout,
-                              stdin=subprocess.DEVNULL, check=False)
-        if done.returncode:
-            raise RuntimeError(f"docker {' '.join(words)} on node {node}: {done.stderr.strip()}")
-        return done.stdout.strip()
+        return self.cli(*words, via=node, timeout=timeout).strip()
 
     def ask(self, network, *command, seconds):
         """Runs a command in a container of its own."""
@@ -43,15 +34,15 @@ class SwarmNetworks(Swarm):
             self.docker(ANSWERER, "run", "-d", "--name", name, "--network", network, IMAGE, "iperf3", "-s")
         form = f'{{{{(index .NetworkSettings.Networks "{NETWORK}").IPAddress}}}}'
         inside = self.docker(ANSWERER, "inspect", "stream", "--format", form)
-        bare = self.docker(1, "node", "inspect", f"n{ANSWERER}", "--format", "{{.Status.Addr}}")
+        bare = self.docker("m1", "node", "inspect", ANSWERER, "--format", "{{.Status.Addr}}")
         for _ in range(runs):
             samples.add("bare", gigabits(self.ask("host", *iperf3(bare, seconds), seconds=seconds)))
             samples.add("overlay", gigabits(self.ask(NETWORK, *iperf3(inside, seconds), seconds=seconds)))
 
     def names(self, samples, runs, seconds):
         """The same as ours, of services with and without a virtual address."""
-        self.docker(1, "service", "create", "-q", "--detach=false", "--name", "web", "--network", NETWORK,
-                    "--stop-signal", "SIGKILL", IMAGE, "sleep", "1000000")
+        self.docker("m1", "service", "create", "-q", "--detach=false", "--name", "web", "--network", NETWORK,
+                    "--no-resolve-image", "--stop-signal", "SIGKILL", IMAGE, "sleep", "1000000")
         for _ in range(runs):
             for kind, name in (("service", "web"), ("tasks", "tasks.web")):
                 ask = f"echo '{name} A' >/tmp/q; dnsperf -s 127.0.0.11 -d /tmp/q -l {seconds} -c 4 -q 50"
