@@ -22,6 +22,9 @@ pub struct BuildArgs {
     /// Name for the image (repeatable)
     #[arg(short, long = "tag", value_name = "NAME[:TAG]")]
     pub tags: Vec<String>,
+    /// Remove the containers of build steps, which is always done
+    #[arg(long, alias = "force-rm", hide = true)]
+    pub rm: bool,
     /// Dockerfile to build, or - for stdin [default: Dockerfile in the context]
     #[arg(short, long, value_name = "FILE")]
     pub file: Option<PathBuf>,

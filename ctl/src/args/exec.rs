@@ -17,6 +17,9 @@ pub struct ExecArgs {
     /// Set an environment variable; NAME alone copies the value from your environment
     #[arg(short, long, value_name = "NAME=VALUE")]
     pub env: Vec<String>,
+    /// Read environment variables from a file (repeatable)
+    #[arg(long = "env-file", value_name = "FILE")]
+    pub env_files: Vec<String>,
     /// User to run the command as [default: the container's user]
     #[arg(short, long, value_name = "USER[:GROUP]")]
     pub user: Option<String>,

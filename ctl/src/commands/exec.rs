@@ -87,8 +87,16 @@ fn request(
     size: Option<TerminalSize>,
 ) -> Result<(ExecRequest, Option<DetachKeys>), Problems> {
     let mut problems = Problems::default();
-    let env = args.env.iter().filter_map(|text| problems.take("--env", env::variable(text, ours)).flatten());
-    let env = env.collect();
+    let mut env = Vec::new();
+    for path in &args.env_files {
+        let text = compose::text::read(path).map_err(|why| env::EnvError::Read { path: path.into(), why });
+        if let Some(text) = problems.take("--env-file", text) {
+            env.extend(problems.take_all("--env-file", env::file(path, &text, ours)));
+        }
+    }
+    env.extend(
+        args.env.iter().filter_map(|text| problems.take("--env", env::variable(text, ours)).flatten()),
+    );
     let keys = DetachKeys::parse(args.detach_keys.as_deref().unwrap_or_default());
     let keys = problems.take("--detach-keys", keys);
     let request = ExecRequest {
