@@ -8,6 +8,7 @@
 pub mod aligned_timer;
 pub mod backoff;
 pub mod byte_size;
+pub mod container_id;
 pub mod content_digest;
 pub mod convert;
 pub mod duration;
@@ -16,6 +17,7 @@ pub mod error_detail;
 pub mod events;
 pub mod framing;
 pub mod h2_coalesce;
+pub mod host_interfaces;
 pub mod htpasswd;
 pub mod http_path;
 pub mod http_proxy;

@@ -13,7 +13,7 @@ use crate::{
     ledger::LedgerError,
     load::Monitor,
     network::local_subnets::move_bridge,
-    network::{host_routes::surrounded, kernel::NodeKernel, networks::Networks},
+    network::{host_routes::surrounded, ipv6_clients, kernel::NodeKernel, networks::Networks},
     recover::{RecoverError, Recovered, recover, with_mounts},
     session::{Sessions, network_checks::NetworkChecks},
     standalone::{StandaloneContainers, Wished, plugins::RunningPlugins, uplink::Uplink},
@@ -265,12 +265,14 @@ impl Worker {
             }
             Err(error) => warn!(error = %Chain(&error), "cannot start containers with AppArmor"),
         }
-        if let Some(subnet) = config.bridge_subnet.filter(|subnet| *subnet != config.network.ipv4) {
-            let ledger = ledger.clone();
-            let local = blocking(move || ledger.local_networks()).await?;
-            if let Err(error) = move_bridge(&mut config.network, subnet, &recovered, &local) {
-                warn!(%subnet, current = %config.network.ipv4, error = %Chain(&error), "bip is not applied");
-            }
+        let ledger = ledger.with_upgrade_hold(config.upgrade_hold.clone());
+        let reader = ledger.clone();
+        let local = blocking(move || reader.local_networks()).await?;
+        config.network.bridges = local.iter().filter_map(|it| Some((it.id, it.bridge()?))).collect();
+        if let Some(subnet) = config.bridge_subnet.filter(|subnet| *subnet != config.network.ipv4)
+            && let Err(error) = move_bridge(&mut config.network, subnet, &recovered, &local)
+        {
+            warn!(%subnet, current = %config.network.ipv4, error = %Chain(&error), "bip is not applied");
         }
         let Recovered { tasks, own, found, running, adopted, networks, strays } = recovered;
         let network_config = NetworkConfig { data_path: data_path.config(), ..config.network.clone() };
@@ -421,7 +423,9 @@ impl Worker {
         let stop_following = CancellationToken::new();
         let (node, stopped) = (self.node.clone(), stop_following.clone());
         following.spawn(async move {
-            node.networks.follow(&NodeKernel::new(&node.network, node.ledger.clone()), &stopped).await
+            node.networks
+                .follow(&NodeKernel::new(&node.network, &node.networks, node.ledger.clone()), &stopped)
+                .await
         });
         let (node, stopped) = (self.node.clone(), stop_following.clone());
         following.spawn(async move { node.networks.keep(&node.ledger, &stopped).await });
@@ -432,6 +436,8 @@ impl Worker {
         following.spawn(async move { node.network.keep(stopped.cancelled()).await });
         let (node, stopped) = (self.node.clone(), stop_following.clone());
         following.spawn(async move { node.network.follow_node_access(stopped.cancelled()).await });
+        let (node, stopped) = (self.node.clone(), stop_following.clone());
+        following.spawn(async move { ipv6_clients::follow(&node.network, &stopped).await });
         let (node, stopped) = (self.node.clone(), stop_following.clone());
         following.spawn(async move { node.network.follow_data_path(stopped.cancelled()).await });
         let (node, stopped) = (self.node.clone(), stop_following.clone());

@@ -149,6 +149,18 @@ pub struct DaemonArgs {
     /// Size of /dev/shm for containers that specify none [default: 64m]
     #[arg(long, value_name = "SIZE")]
     pub default_shm_size: Option<String>,
+    /// Cgroup namespace for containers that specify none: host or private [default: private with cgroup v2]
+    #[arg(long, value_name = "MODE")]
+    pub default_cgroupns_mode: Option<String>,
+    /// Prevent the processes of new containers from gaining privileges
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub no_new_privileges: Option<bool>,
+    /// Run an init process in standalone containers that do not set --init
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub init: Option<bool>,
+    /// MTU of the default bridge network and of new local ones [default: that of the default route]
+    #[arg(long, value_name = "BYTES")]
+    pub mtu: Option<u32>,
     /// Logging driver for containers that specify none: json-file, local, syslog, journald, gelf, fluentd or
     /// none [default: json-file]
     #[arg(long, value_name = "DRIVER")]

@@ -84,6 +84,10 @@ pub struct File {
     default_address_pools: Vec<String>,
     default_ulimits: Vec<String>,
     default_shm_size: Option<String>,
+    default_cgroupns_mode: Option<String>,
+    no_new_privileges: Option<bool>,
+    init: Option<bool>,
+    mtu: Option<u32>,
     log_driver: Option<String>,
     log_opts: Vec<String>,
     log_level: Option<String>,
@@ -197,8 +201,14 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
     ]
     .map(|(flag, key)| if flag.is_empty() { key } else { flag });
     let address_pools = problems.take_all("--default-address-pool", pools.iter().map(|pool| pool.parse()));
-    let container_defaults =
-        defaults::containers(&ulimits, args.default_shm_size.or(file.default_shm_size), &mut problems);
+    let cgroupns = args.default_cgroupns_mode.or(file.default_cgroupns_mode).map(|mode| mode.parse());
+    let container_defaults = ::daemon::ContainerDefaults {
+        cgroup_namespace: problems.take("--default-cgroupns-mode", cgroupns.transpose()).flatten(),
+        no_new_privileges: args.no_new_privileges.or(file.no_new_privileges).unwrap_or(false),
+        init: args.init.or(file.init).unwrap_or(false),
+        ..defaults::containers(&ulimits, args.default_shm_size.or(file.default_shm_size), &mut problems)
+    };
+    let mtu = problems.take("--mtu", args.mtu.or(file.mtu).map(defaults::mtu).transpose()).flatten();
     let log_opts = if args.log_opts.is_empty() { file.log_opts } else { args.log_opts };
     let log = log(args.log_driver.or(file.log_driver), &log_opts, &mut problems);
     let log_level = args.log_level.or(file.log_level);
@@ -243,6 +253,7 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
         log,
         dns,
         container_defaults,
+        mtu,
         bridge_subnet,
         address_pools,
         metrics_addr,

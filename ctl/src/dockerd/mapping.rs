@@ -113,6 +113,19 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
     let log_driver = last("log-driver");
     let bip = last("bip").and_then(|text| usable_bip(text, &mut notes));
     let default_shm_size = last("default-shm-size");
+    let default_cgroupns_mode = last("default-cgroupns-mode");
+    let [init, no_new_privileges] = ["init", "no-new-privileges"].map(|name| {
+        let value = last(name).map(|value| value.parse::<bool>().map_err(|_| "expected true or false"));
+        problems.take(format!("--{name}"), value.transpose()).flatten()
+    });
+    // Zero selects the default. Docker also accepts an MTU that is too small for IPv6.
+    let mtu = last("mtu").filter(|text| text != "0").and_then(|text| {
+        let parsed = text
+            .parse::<u32>()
+            .map_err(|error| error.to_string())
+            .and_then(crate::commands::daemon::defaults::mtu);
+        parsed.inspect_err(|error| notes.push(format!("--mtu is ignored: {error}"))).ok()
+    });
     // An empty name means nobody but root.
     let docker_group = take("group").pop();
 
@@ -132,6 +145,10 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
         bip,
         default_address_pools,
         default_shm_size,
+        default_cgroupns_mode,
+        init,
+        no_new_privileges,
+        mtu,
         default_ulimits: take("default-ulimit"),
         data_dir,
         run_dir,

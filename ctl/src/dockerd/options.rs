@@ -54,7 +54,7 @@ pub const PROXY_OPTIONS: [(&str, &str); 3] =
     [("http-proxy", "HTTP_PROXY"), ("https-proxy", "HTTPS_PROXY"), ("no-proxy", "NO_PROXY")];
 
 const NO_BRIDGE: &str =
-    "only --bip applies to the default bridge: use 'docker network create' for other settings";
+    "only --bip and --mtu apply to the default bridge: use 'docker network create' for other settings";
 const RULES: &str =
     "networks and published ports use separate nftables tables, which do not override other firewall rules";
 const OF_SERVICES: &str = "set it per service, with the option of the same name";
@@ -87,10 +87,10 @@ pub const OPTIONS: &[Opt] = &[
     opt("data-root", One, Honoured("Directory for persistent state, which is stored in its 'shoal' subdirectory [default: /var/lib/shoal]")),
     known_as(Some('D'), "debug", opt("debug", Switch, Honoured("Enable debug logging"))),
     known_as(None, "default-address-pools", opt("default-address-pool", Many, Honoured("IPv4 pool for the subnets of local networks, as base=CIDR,size=LENGTH"))),
-    opt("default-cgroupns-mode", One, PassedOver("set it per container, with --cgroupns")),
+    opt("default-cgroupns-mode", One, Honoured("Cgroup namespace for containers that specify none: host or private")),
     opt("default-gateway", One, PassedOver(NO_BRIDGE)),
     opt("default-gateway-v6", One, PassedOver(NO_BRIDGE)),
-    opt("default-ipc-mode", One, PassedOver("containers have a private IPC namespace unless they set --ipc")),
+    opt("default-ipc-mode", One, PassedOver("every private IPC namespace is shareable")),
     known_as(None, "default-network-opts", opt("default-network-opt", Many, PassedOver("set it per network, with --opt"))),
     opt("default-runtime", One, Refused(&["runc", "io.containerd.runc.v2", "shoal"], "the default is always the built-in runtime: register another with --add-runtime, and select it per service with --runtime")),
     opt("default-shm-size", One, Honoured("Size of /dev/shm for containers that specify none [default: 64m]")),
@@ -111,7 +111,7 @@ pub const OPTIONS: &[Opt] = &[
     opt("http-proxy", One, Honoured("Proxy for HTTP requests [default: $HTTP_PROXY]")),
     opt("https-proxy", One, Honoured("Proxy for HTTPS requests [default: $HTTPS_PROXY]")),
     opt("icc", Switch, Refused(&["true"], "containers on the same network can always reach each other: omit it, and isolate containers with separate networks")),
-    opt("init", Switch, PassedOver(OF_SERVICES)),
+    opt("init", Switch, Honoured("Run an init process in standalone containers that do not set --init")),
     opt("init-path", One, PassedOver("--init uses the built-in init process")),
     known_as(None, "insecure-registries", opt("insecure-registry", Many, Honoured("Registry that may use an unverified certificate or plain HTTP, as HOST[:PORT]; a CIDR such as 10.0.0.0/8 matches every registry named by an address in it"))),
     opt("ip", One, Refused(&["0.0.0.0", "::"], "ports would be published on all addresses: set the address per port, as in --publish 127.0.0.1:80:80")),
@@ -131,9 +131,9 @@ pub const OPTIONS: &[Opt] = &[
     opt("max-concurrent-uploads", One, PassedOver("layers are pushed one at a time")),
     opt("max-download-attempts", One, PassedOver(PULLS)),
     opt("metrics-addr", One, Honoured("Serve Prometheus metrics at ADDRESS:PORT/metrics")),
-    opt("mtu", One, PassedOver("networks derive their MTU from the links between nodes")),
+    opt("mtu", One, Honoured("MTU of the default bridge network and of new local ones")),
     opt("network-control-plane-mtu", One, PassedOver("nodes connect to managers over TCP")),
-    opt("no-new-privileges", Switch, Refused(&["false"], "containers could still gain privileges: set it per service, with --security-opt no-new-privileges")),
+    opt("no-new-privileges", Switch, Honoured("Prevent the processes of new containers from gaining privileges")),
     opt("no-proxy", One, Honoured("Comma-separated hosts and CIDRs to reach without a proxy [default: $NO_PROXY]")),
     known_as(None, "node-generic-resources", opt("node-generic-resource", Many, Honoured("Generic resource that this node offers to tasks: KIND=COUNT or KIND=NAME"))),
     opt("oom-score-adjust", One, PassedOver("set OOMScoreAdjust= in the systemd unit")),
@@ -152,8 +152,8 @@ pub const OPTIONS: &[Opt] = &[
     opt("tlscert", One, Honoured("Server certificate [default: ~/.docker/cert.pem]")),
     opt("tlskey", One, Honoured("Private key of the server certificate [default: ~/.docker/key.pem]")),
     opt("tlsverify", Switch, Honoured("Use TLS on TCP ports and require client certificates")),
-    opt("userland-proxy", Switch, PassedOver("published ports work on loopback without a proxy")),
-    opt("userland-proxy-path", One, PassedOver("published ports work on loopback without a proxy")),
+    opt("userland-proxy", Switch, PassedOver("the daemon itself relays the IPv6 clients that need a proxy")),
+    opt("userland-proxy-path", One, PassedOver("the daemon itself relays the IPv6 clients that need a proxy")),
     opt("userns-remap", One, Honoured("Host user that root in containers maps to: default, or USER[:GROUP] from /etc/subuid")),
     opt("validate", Switch, Honoured("Validate the options and the configuration file, then exit")),
     opt("builder", InFileOnly, PassedOver("the build cache has its own size limit")),

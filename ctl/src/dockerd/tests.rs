@@ -142,7 +142,6 @@ fn what_someone_relies_on_is_refused_with_what_to_do() {
         ("", r#"{"icc": false}"#, "--icc"),
         ("--authorization-plugin opa", "", "every request would be allowed"),
         ("--ip 127.0.0.1", "", "--publish 127.0.0.1"),
-        ("", r#"{"no-new-privileges": true}"#, "--security-opt no-new-privileges"),
         ("--default-runtime runsc", "", "--runtime"),
         ("--tls", "", "--tlsverify"),
         ("--label a=b", r#"{"labels": ["c=d"]}"#, "both as a flag and in the configuration file"),

@@ -12,7 +12,7 @@ use docker_core::container::create::stop_timeout_ms;
 use proto::{
     error_detail,
     model::{
-        Problems,
+        Name, Problems,
         field_path::{self as field, Field},
     },
     wire::{
@@ -52,6 +52,7 @@ pub fn create_container(
     surroundings: &Surroundings,
 ) -> Result<CreateContainerRequest, Problems> {
     let mut problems = Problems::default();
+    let name = given(&mut problems, "--name", &args.name, Name::of_container);
     let mut options = container_options(args, &mut problems);
     let mut service = as_service(args, surroundings, &mut problems);
     let namespaces = &mut service.task.container.confinement;
@@ -63,6 +64,7 @@ pub fn create_container(
     let created = service_spec(&service, surroundings, &mut problems);
     let is_valid = created.is_some();
     let mut spec = created.unwrap_or_default();
+    spec.name = name.map(String::from).unwrap_or_default();
     let task = spec.task.get_or_insert_default();
     set_resources(args, task, &mut options, &mut problems);
     let endpoints = endpoints::apply(&args.network, task, &mut options, &mut problems);
@@ -81,6 +83,7 @@ pub fn create_container(
     problems.finish(CreateContainerRequest {
         spec: Some(spec),
         remove_when_ended: args.rm,
+        without_init: args.init == Some(false),
         stdin: stdin.into(),
         options: Some(options).filter(|options| *options != ContainerOptions::default()),
         endpoints,
@@ -127,7 +130,7 @@ fn as_service(
         ..Default::default()
     };
     service::CreateArgs {
-        name: args.name.clone(),
+        name: None,
         labels: Vec::new(),
         container_labels: labels,
         mode: "replicated".to_owned(),

@@ -1,8 +1,12 @@
 //! The addresses of a node at which a port is published: one, or all within a subnet.
 
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net};
 use serde::{Deserialize, Serialize};
-use std::{fmt, net::IpAddr, str::FromStr};
+use std::{
+    fmt,
+    net::{IpAddr, Ipv4Addr},
+    str::FromStr,
+};
 
 /// One address, or a subnet: each node publishes at the addresses it has there, and one without any does not publish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -30,9 +34,17 @@ pub enum HostIpError {
 }
 
 impl HostIp {
+    /// Every IPv4 address.
+    pub const ANY_IPV4: Self = Self(IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::UNSPECIFIED, 0)));
+
     /// Whether a port is published at this address of a node.
     pub fn contains(self, address: IpAddr) -> bool {
         self.0.contains(&address)
+    }
+
+    /// Whether two bindings have an address in common. `None` is all addresses.
+    pub fn overlap(one: Option<Self>, other: Option<Self>) -> bool {
+        one.zip(other).is_none_or(|(one, other)| one.0.contains(&other.0) || other.0.contains(&one.0))
     }
 
     /// All the addresses.

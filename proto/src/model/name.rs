@@ -1,25 +1,45 @@
 //! Names of services, stacks, networks, standalone containers and users. They are also DNS names.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use std::{fmt, str::FromStr};
 
 /// The longest name, in characters: the length of a DNS label (RFC 1035, 2.3.4).
 pub const NAME_CHARS_MAX: usize = 63;
 
+/// The longest name of a standalone container, in characters.
+pub const CONTAINER_NAME_CHARS_MAX: usize = 253;
+
 /// A name of at most 63 letters, digits, `-` and `_`, with single dots between its labels. It begins with a letter or
-/// digit.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+/// digit. Only that of a [standalone container](Name::of_container) can be longer.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(into = "String")]
 pub struct Name(String);
 
 /// An invalid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is not a valid name: use letters, digits, `-`, `_` and single dots between them, beginning with a letter or digit, at most {NAME_CHARS_MAX} characters"
+    "`{0}` is not a valid name: use letters, digits, `-`, `_` and single dots between them, beginning with a letter or digit, at most {1} characters"
 )]
-pub struct NameError(String);
+pub struct NameError(String, usize);
 
 impl Name {
+    /// Parses the name of a standalone container.
+    pub fn of_container(text: &str) -> Result<Self, NameError> {
+        Self::parse(text.to_owned(), CONTAINER_NAME_CHARS_MAX)
+    }
+
+    /// Whether only a standalone container can have the name. Managers and DNS do not support it.
+    pub fn is_long(&self) -> bool {
+        self.0.len() > NAME_CHARS_MAX
+    }
+
+    fn parse(text: String, chars_max: usize) -> Result<Self, NameError> {
+        let is_valid = text.len() <= chars_max
+            && text.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && text.split('.').all(has_label_characters);
+        if is_valid { Ok(Name(text)) } else { Err(NameError(text.chars().take(80).collect(), chars_max)) }
+    }
+
     /// The name as text.
     pub fn as_str(&self) -> &str {
         &self.0
@@ -33,8 +53,11 @@ impl Name {
 
 /// Whether a string is a valid label of a name or an alias.
 pub(super) fn is_label(text: &str) -> bool {
-    (1..=NAME_CHARS_MAX).contains(&text.len())
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_')
+    text.len() <= NAME_CHARS_MAX && has_label_characters(text)
+}
+
+fn has_label_characters(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_')
 }
 
 /// Whether versions before feature level 8 reject a string as a label.
@@ -46,10 +69,13 @@ impl TryFrom<String> for Name {
     type Error = NameError;
 
     fn try_from(text: String) -> Result<Self, NameError> {
-        let good = text.len() <= NAME_CHARS_MAX
-            && text.starts_with(|c: char| c.is_ascii_alphanumeric())
-            && text.split('.').all(is_label);
-        if good { Ok(Name(text)) } else { Err(NameError(text.chars().take(80).collect())) }
+        Self::parse(text, NAME_CHARS_MAX)
+    }
+}
+
+impl<'de> Deserialize<'de> for Name {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::parse(String::deserialize(deserializer)?, CONTAINER_NAME_CHARS_MAX).map_err(D::Error::custom)
     }
 }
 

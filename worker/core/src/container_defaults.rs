@@ -1,14 +1,23 @@
 //! The daemon's defaults for options that a container does not set.
 
-use proto::model::{ContainerSpec, Ulimit, confinement::IpcNamespace};
+use proto::model::{
+    ContainerSpec, Ulimit,
+    confinement::{CgroupNamespace, IpcNamespace},
+};
 
-/// `default-ulimits` and `default-shm-size`.
+/// The settings, named as in Docker's `daemon.json`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ContainerDefaults {
     /// Resource limits. Of several with one name, the last applies.
     pub ulimits: Vec<Ulimit>,
     /// The size of a private `/dev/shm`.
     pub shm_bytes: Option<u64>,
+    /// The cgroup namespace.
+    pub cgroup_namespace: Option<CgroupNamespace>,
+    /// Whether processes cannot gain privileges.
+    pub no_new_privileges: bool,
+    /// Whether standalone containers get an init process. A service could not opt out, so [`Self::apply`] skips it.
+    pub init: bool,
 }
 
 impl ContainerDefaults {
@@ -20,6 +29,8 @@ impl ContainerDefaults {
             }
         }
         let confinement = &mut container.confinement;
+        confinement.cgroup_namespace = confinement.cgroup_namespace.or(self.cgroup_namespace);
+        confinement.security.no_new_privileges |= self.no_new_privileges;
         if confinement.ipc == IpcNamespace::Private {
             confinement.shm_bytes = confinement.shm_bytes.or(self.shm_bytes);
         }

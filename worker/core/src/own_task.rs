@@ -149,14 +149,20 @@ pub fn is_made_only(task: &Task) -> bool {
     task.desired < DesiredState::Running && !task.status.state.is_terminal()
 }
 
-/// Finds a container by its name, its id or the beginning of that. A name counts first.
+/// Returns the name under which DNS and the managers know a container: its ID, if its name is too long for them.
+pub fn dns_name(id: TaskId, name: &proto::model::Name) -> proto::model::Name {
+    if name.is_long() { id.to_string().parse().expect("an ID is a valid name") } else { name.clone() }
+}
+
+/// Finds a container by its name, or else by its ID or an ID prefix.
 pub fn find<'a>(own: impl Iterator<Item = &'a Task> + Clone, wanted: &str) -> Result<&'a Task, FindError> {
     let missing = || FindError::Missing(wanted.to_owned());
     let named = own.clone().find(|task| task.spec.name.as_str() == wanted);
     if let Some(task) = named {
         return Ok(task);
     }
-    let mut begin = own.filter(|task| !wanted.is_empty() && task.id.to_string().starts_with(wanted));
+    let prefix = proto::container_id::task_id(wanted);
+    let mut begin = own.filter(|task| !wanted.is_empty() && task.id.to_string().starts_with(prefix));
     let found = begin.next().ok_or_else(missing)?;
     match begin.next() {
         None => Ok(found),

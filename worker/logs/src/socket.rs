@@ -160,12 +160,9 @@ async fn udp(to: &HostPort) -> io::Result<UdpSocket> {
     Ok(socket)
 }
 
-/// Rejects a connection over the host's route to a standalone container, which also reaches its unpublished ports. The source
-/// address of that route is the link-local address of the node's uplink.
+/// Rejects a connection over the host's route to a standalone container, which also reaches its unpublished ports.
 fn check_route(local: IpAddr, peer: IpAddr) -> io::Result<()> {
-    let is_link_local =
-        |address: IpAddr| matches!(address.to_canonical(), IpAddr::V4(it) if it.is_link_local());
-    if is_link_local(local) && !is_link_local(peer) {
+    if proto::host_interfaces::is_route_to_container(local, peer) {
         let reason =
             format!("{peer} is a container's address: publish its port, and use an address of the node");
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, reason));

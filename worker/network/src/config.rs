@@ -1,10 +1,11 @@
 //! What a node's network is made from.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use proto::model::NetworkId;
 use worker_core::network::names::{SANDBOX_FILE, UNDERLAY_FILE};
-use worker_core::network::{Ipv4Subnet, Ipv6Subnet, NameError, NodeAccess, NodeShort, TaskShort};
+use worker_core::network::{Bridge, Ipv4Subnet, Ipv6Subnet, NameError, NodeAccess, NodeShort, TaskShort};
 use worker_core::overlay::names::sandbox_file;
 
 use crate::data_path::DataPathConfig;
@@ -27,6 +28,10 @@ pub struct NetworkConfig {
     pub ipv6: Ipv6Subnet,
     /// The containers' access to the host, until [`Network::set_node_access`](crate::Network::set_node_access) changes it.
     pub node_access: NodeAccess,
+    /// The MTU of the node-local network and of new bridges; `None` for that of the default route.
+    pub mtu: Option<u32>,
+    /// The bridges of the stored local networks.
+    pub bridges: BTreeMap<NetworkId, Bridge>,
     /// The nft program, looked up in `PATH` when it is a bare name.
     pub nft: PathBuf,
     /// The stored data path and key, until [`Network::set_data_path`](crate::Network::set_data_path) changes them.
@@ -47,6 +52,8 @@ impl NetworkConfig {
             ipv4: Ipv4Subnet::default(),
             ipv6: Ipv6Subnet::default(),
             node_access: NodeAccess::default(),
+            mtu: None,
+            bridges: BTreeMap::new(),
             nft: PathBuf::from("nft"),
             data_path: DataPathConfig::default(),
             wireguard_program: PathBuf::from("/proc/self/exe"),

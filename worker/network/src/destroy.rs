@@ -9,6 +9,7 @@ use worker_core::network::Ruleset;
 use worker_core::overlay::Gate;
 use worker_core::overlay::names::network_of_file;
 
+use crate::bridge;
 use crate::config::NetworkConfig;
 use crate::data_path::remove_device;
 use crate::error::NetworkError;
@@ -38,6 +39,7 @@ impl Network {
                 links.delete(&name).await?;
             }
         }
+        bridge::remove_others(config, &links, &Default::default()).await?;
         remove_vlans(&links, &config.engine_id).await?;
         // Before the guard is removed, so that foreign traffic is never forwarded.
         forwarding::release(&host, &links).await?;

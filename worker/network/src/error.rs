@@ -68,6 +68,17 @@ pub enum NetworkError {
         /// What its alias says, empty without one.
         alias: String,
     },
+    /// Another interface has the name of a bridge.
+    #[error(
+        "interface {0} does not belong to this node: remove it, or recreate the network with another bridge name"
+    )]
+    BridgeNameTaken(String),
+    /// The host has another route to the subnet of a bridge.
+    #[error("the host already has a route to {0}: remove it, or recreate the network with another subnet")]
+    SubnetRouted(ipnet::IpNet),
+    /// A container's network has no bridge.
+    #[error("network {0} has no bridge on this node: recreate the network")]
+    NoBridge(proto::model::NetworkId),
     /// What something else changed is still so after it was put back.
     #[error("cannot repair network drift: {differences}")]
     Stays {

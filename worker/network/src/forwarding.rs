@@ -13,7 +13,6 @@ use crate::link_error::LinkError;
 use crate::links::{Link, Links};
 use crate::namespace::Namespace;
 use crate::network::{Network, NodeTables};
-use crate::open::load_table;
 use crate::sysctl::{self, Setting, SysctlError, kernel_has_ipv6};
 use crate::uplink::is_from_older_version;
 
@@ -34,10 +33,7 @@ impl Network {
         let (guard, exempt) = (state.guard(), exempt(&state, &self.host_links).await?);
         let rules = Ruleset { guard, exempt, ..tables.rules.clone() };
         if rules != tables.rules {
-            let forwards: Vec<_> = self.ledger().forwards().into_iter().cloned().collect();
-            let script = rules.host_table(&forwards.iter().collect::<Vec<_>>());
-            tables.host = load_table(&self.nft, &self.host, &rules.node.table(), || script.clone()).await?;
-            tables.rules = rules;
+            self.load_host_rules(tables, rules).await?;
             if let Some(uplink) = self.host_links.find(&tables.rules.node.uplink()).await? {
                 self.host_links.set_group(&uplink, guard.link_group()).await?;
             }

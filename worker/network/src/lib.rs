@@ -8,10 +8,11 @@
 //!
 //! # Layout
 //!
-//! - [`Network`]: `network` (attach, detach, publish), `open` (make or take over), `rewire`, `node_access`, `destroy`
+//! - [`Network`]: `network` (attach, detach), `publish`, `relay`, `open` (make or take over), `rewire`, `node_access`, `destroy`
 //! - its parts: `sandbox`, `uplink`, `container`, `forwarding`
 //! - [`overlay`]: networks that span nodes, one sandbox each; that of the ingress network has an uplink too
 //! - `data_path`: the port of VXLAN, and the WireGuard device that carries it in an encrypted cluster
+//! - `bridge`: the Linux bridges of local networks
 //! - [`macvlan`]: networks on a link of the node, without a sandbox
 //! - clients: `inbound` finds who is connected, `overlay::hold` has those wait whom no task serves yet
 //! - what others change: `netlink_watch` notices it, `nft_loaded` and `wiring` tell what is missing, `drift_repair`, `own`,
@@ -27,6 +28,7 @@
 //! - The text of rules is never read back from the kernel, only compared by its hash.
 //! - What is not ours is never touched; ours are links, tables and namespaces of our names, and all that hangs on them.
 
+mod bridge;
 mod challenge;
 mod config;
 mod conntrack;
@@ -65,6 +67,8 @@ mod own;
 mod policy;
 mod preflight;
 mod present;
+mod publish;
+mod relay;
 mod repairs;
 mod rewire;
 mod routes;

@@ -12,7 +12,7 @@ use rtnetlink::packet_route::RouteNetlinkMessage;
 use rtnetlink::packet_route::link::{
     InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
 };
-use rtnetlink::{Handle, LinkUnspec, LinkVeth};
+use rtnetlink::{Handle, LinkBridgePort, LinkUnspec, LinkVeth};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::sleep;
 use worker_core::overlay::Mac;
@@ -44,6 +44,8 @@ pub(crate) struct Link {
     pub(crate) data: Option<InfoData>,
     /// Whether it is part of a bridge or the like, or kept from asking for neighbours.
     pub(crate) is_bent: bool,
+    /// The index of the bridge or bond that it is a port of.
+    pub(crate) controller: Option<u32>,
 }
 
 impl Link {
@@ -195,6 +197,12 @@ impl Links {
         self.change(link, LinkUnspec::new_with_index(link.index).link_group(group).build()).await
     }
 
+    /// Makes a link a port of a bridge. With `br_netfilter`, a container reaches its own published port only in hairpin mode.
+    pub(crate) async fn add_to_bridge(&self, link: &Link, bridge: &Link) -> Result<(), LinkError> {
+        self.change(link, LinkUnspec::new_with_index(link.index).controller(bridge.index).build()).await?;
+        self.change(link, LinkBridgePort::new(link.index).hairpin(true).build()).await
+    }
+
     /// Gives a link an alias.
     pub(crate) async fn set_alias(&self, link: &Link, alias: &str) -> Result<(), LinkError> {
         self.change(link, LinkUnspec::new_with_index(link.index).alias(alias).build()).await
@@ -261,7 +269,7 @@ fn link_of(message: LinkMessage) -> Link {
             LinkAttribute::IfAlias(alias) => link.alias = Some(alias),
             LinkAttribute::Link(peer) => link.peer = Some(peer),
             LinkAttribute::Address(address) => link.address = address,
-            LinkAttribute::Controller(master) => link.is_bent |= master != 0,
+            LinkAttribute::Controller(index @ 1..) => (link.is_bent, link.controller) = (true, Some(index)),
             LinkAttribute::LinkInfo(infos) => {
                 for info in infos {
                     match info {

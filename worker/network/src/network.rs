@@ -1,19 +1,17 @@
-//! The node's network in operation: containers come and go, ports are published and withdrawn.
+//! The node's network in operation: containers come and go.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use proto::model::NetworkId;
 use tracing::{info, warn};
 use worker_core::network::{
-    Access, Attachment, ConntrackQuery, Flow, Forward, HostPort, Ledger, LedgerError, Opening, PortChange,
-    PortKey, Protocol, Ruleset, Subnets, TaskShort, UplinkAddresses,
+    Access, Attachment, HostPort, Ledger, LedgerError, Relay, Ruleset, Subnets, TaskShort,
 };
 use worker_core::overlay::{Container, Interface, Mac};
 
 use crate::config::NetworkConfig;
-use crate::conntrack;
 use crate::container;
 use crate::data_path::DataPathState;
 use crate::error::NetworkError;
@@ -24,7 +22,8 @@ use crate::namespace::Namespace;
 use crate::netlink_watch::{NetlinkChanges, Watch};
 use crate::nft::Nft;
 use crate::nft_loaded::Loaded;
-use crate::overlay::{OverlayFault, Overlays};
+use crate::overlay::Overlays;
+use crate::relay::OpenRelay;
 use crate::repairs::Journal;
 use crate::spare::Spare;
 
@@ -67,6 +66,12 @@ pub struct Network {
     pub(crate) ledger: Mutex<Ledger>,
     pub(crate) containers: HeldNamespaces,
     pub(crate) spare: Spare,
+    /// The networks whose bridges are in `tables`, for callers that cannot wait for its lock.
+    pub(crate) bridge_ids: Mutex<BTreeSet<NetworkId>>,
+    /// The relays for IPv6 clients; `None` for one that could not listen.
+    pub(crate) relays: tokio::sync::Mutex<BTreeMap<Relay, Option<OpenRelay>>>,
+    /// See [`Network::take_published`].
+    pub(crate) published: tokio::sync::watch::Sender<BTreeSet<String>>,
     /// The desired node access setting; `tables` has the one that is loaded.
     pub(crate) node_access: tokio::sync::watch::Sender<bool>,
     pub(crate) data_path: DataPathState,
@@ -169,6 +174,7 @@ impl Network {
         if self.ledger().attachment(task).is_some() {
             self.publish(task, &[]).await?;
             self.set_routed(task, Vec::new()).await?;
+            self.set_bridge_ports(task, Vec::new()).await?;
         } else if let Some(holder) = self.holder_of(&short) {
             let task = task.to_owned();
             return Err(LedgerError::ShortTaken { task, short, holder }.into());
@@ -194,38 +200,6 @@ impl Network {
         }
         self.sandbox_links.see_off(&short.link()).await?;
         Ok(self.ledger().release(task)?)
-    }
-
-    /// Makes these the ports of the host that a task publishes; ports it published before and that are not listed are
-    /// withdrawn. Connections that are under way go on, except that datagrams are led where they would be led anew.
-    pub async fn publish(&self, task: &str, ports: &[HostPort]) -> Result<(), NetworkError> {
-        let mut tables = self.tables.lock().await;
-        let change = self.ledger().plan_ports(task, ports)?;
-        if change.is_empty() {
-            return Ok(());
-        }
-        if let Err(error) = self.load(&mut tables, &change).await {
-            // The two tables are no single transaction: what the first took must not stay when the second refuses.
-            let back = PortChange { remove: change.add, add: change.remove };
-            if let Err(error) = self.load(&mut tables, &back).await {
-                warn!(task, %error, "cannot restore published ports");
-            }
-            return Err(error);
-        }
-        self.ledger().set_ports(task, ports)?;
-        let concerned = change.add.iter().chain(&change.remove);
-        if concerned.into_iter().any(|forward| forward.key.protocol == Protocol::Udp)
-            && let Err(error) = self.flush_stale_udp_conntrack(tables.rules.uplink).await
-        {
-            warn!(task, %error, "cannot flush UDP conntrack entries; active flows may use the old port mapping");
-        }
-        info!(task, added = change.add.len(), removed = change.remove.len(), "published ports changed");
-        Ok(())
-    }
-
-    /// Whether a task has published ports.
-    pub fn has_published_ports(&self, task: &str) -> bool {
-        self.ledger().has_published_ports(task)
     }
 
     /// Returns what a task has.
@@ -268,47 +242,6 @@ impl Network {
     /// Returns the namespace that plays the host.
     pub fn host(&self) -> &Namespace {
         &self.host
-    }
-
-    /// Loads the sandbox's part first: a port is never handed to a sandbox that does not know it yet.
-    async fn load(&self, tables: &mut NodeTables, change: &PortChange) -> Result<(), NetworkError> {
-        let (rules, table) = (&tables.rules, tables.rules.node.table());
-        let after = change.after(self.ledger().forwards());
-        let whole = || rules.sandbox_table(&after.iter().collect::<Vec<_>>());
-        let script = rules.sandbox_change(change);
-        let before = Some(tables.sandbox.clone());
-        let sandbox = Loaded::load(&self.nft, &self.sandbox, &table, before, script, whole).await?;
-        tables.sandbox = sandbox.loaded;
-        let whole = || rules.host_table(&after.iter().collect::<Vec<_>>());
-        let script = rules.host_change(change);
-        let before = Some(tables.host.clone());
-        let host = Loaded::load(&self.nft, &self.host, &table, before, script, whole).await?;
-        tables.host = host.loaded;
-        self.note_repairs(&[sandbox.undone, host.undone].concat());
-        Ok(())
-    }
-
-    /// Has host and sandbox forget where datagrams went that go elsewhere now: the kernel would go on as long as one
-    /// follows the other.
-    async fn flush_stale_udp_conntrack(&self, uplink: UplinkAddresses) -> Result<(), OverlayFault> {
-        let forwards: Vec<Forward> = self.ledger().forwards().into_iter().cloned().collect();
-        let is_datagram = |flow: &Flow| flow.protocol == Some(Protocol::Udp);
-        let datagrams = || [ConntrackQuery::Of(Protocol::Udp)].into();
-        let openings: BTreeSet<Opening> = forwards.iter().map(Forward::opening).collect();
-        let addresses = self.host_links.addresses().await?;
-        let local = addresses.into_iter().map(|present| present.address).collect();
-        let by_host =
-            move |flow: &Flow| is_datagram(flow) && flow.is_misled_by_host(uplink, &openings, &local);
-        conntrack::forget(&self.host, datagrams(), by_host).await?;
-        let sockets = |forward: &Forward| (forward.key, forward.targets.iter().copied().collect());
-        let targets: BTreeMap<PortKey, BTreeSet<SocketAddr>> = forwards.iter().map(sockets).collect();
-        let none = BTreeSet::new();
-        let by_sandbox = move |flow: &Flow| {
-            let of = |port| targets.get(&port).unwrap_or(&none);
-            is_datagram(flow) && flow.is_misled_by_sandbox(uplink, of)
-        };
-        conntrack::forget(&self.sandbox, datagrams(), by_sandbox).await?;
-        Ok(())
     }
 
     async fn undo(&self, task: &str) {

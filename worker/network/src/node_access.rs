@@ -7,11 +7,9 @@ use std::time::Duration;
 use proto::error_chain::full_chain;
 use tokio::time::sleep;
 use tracing::{info, warn};
-use worker_core::network::Forward;
 
 use crate::error::NetworkError;
 use crate::network::Network;
-use crate::nft_loaded::Loaded;
 
 /// The delay before a failed change is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -51,11 +49,7 @@ impl Network {
         }
         let mut rules = tables.rules.clone();
         rules.node_access.enabled = enabled;
-        let forwards: Vec<Forward> = self.ledger().forwards().into_iter().cloned().collect();
-        let script = rules.host_table(&forwards.iter().collect::<Vec<_>>());
-        let (name, whole) = (rules.node.table(), || script.clone());
-        tables.host = Loaded::load(&self.nft, &self.host, &name, None, whole(), whole).await?.loaded;
-        tables.rules = rules;
+        self.load_host_rules(&mut tables, rules).await?;
         info!(enabled, "node access changed");
         Ok(())
     }

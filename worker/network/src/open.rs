@@ -31,7 +31,7 @@ use crate::preflight;
 use crate::sandbox;
 use crate::spare::Spare;
 use crate::sysctl::kernel_has_ipv6;
-use crate::uplink::UplinkPlace;
+use crate::uplink::{UplinkPlace, check_owner};
 
 impl Network {
     /// Opens a node's network; containers that ran before the daemon restarted keep their connections.
@@ -65,10 +65,15 @@ impl Network {
             sandbox_links: &sandbox_links,
             guard,
             ipv6,
-            mtu: None,
+            mtu: config.mtu,
         };
         let uplink = place.ensure().await?;
 
+        // The rules of a bridge must not apply to another program's interface that has taken its name.
+        let (present, mut bridges) = (host_links.list().await?, config.bridges.clone());
+        bridges.retain(|_, bridge| {
+            present.iter().all(|link| link.name != bridge.name || check_owner(&config, &host, link).is_ok())
+        });
         let node_access = config.node_access.clone();
         let transport = Transport::of(&config.data_path.data_path);
         let (vxlan_port, is_encrypted) = (transport.port, transport.is_encrypted());
@@ -81,6 +86,9 @@ impl Network {
             exempt,
             vxlan_port,
             is_encrypted,
+            bridges,
+            host_access: ledger.host_access(),
+            direct: ledger.direct_forwards(),
         };
         let node = rules.node.clone();
         let forwards: Vec<_> = ledger.forwards().into_iter().cloned().collect();
@@ -120,6 +128,9 @@ impl Network {
             overlays,
             macvlans,
             containers,
+            bridge_ids: Mutex::new(tables.rules.bridges.keys().copied().collect()),
+            relays: Default::default(),
+            published: tokio::sync::watch::Sender::new(held),
             spare: Spare::default(),
             ledger: Mutex::new(ledger),
             tables: tokio::sync::Mutex::new(tables),
@@ -131,6 +142,8 @@ impl Network {
         network.apply_forwarding(&mut *network.tables.lock().await).await?;
         let rules = network.tables.lock().await.rules.clone();
         network.sync_host_routes(&rules).await?;
+        network.restore_bridges(&*network.tables.lock().await).await?;
+        network.sync_relays().await;
         Ok(Opened { network, lost })
     }
 }

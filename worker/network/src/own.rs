@@ -116,6 +116,7 @@ impl Network {
             }
         }
         self.sync_host_routes(&tables.rules).await?;
+        self.restore_bridges(tables).await?;
         let wanted = self.inside(tables);
         self.sandbox_links.remove_foreign(&wanted).await?;
         Ok(sandbox::settle_settings(&self.sandbox, ipv6, routed(&wanted)).await?)
@@ -140,6 +141,7 @@ impl Network {
         told.extend(wanted.foreign_in(&found));
         told.extend(sandbox::policy_differences(&self.sandbox_links, ipv6, None).await?);
         told.extend(sandbox::setting_differences(&self.sandbox, ipv6, routed(&wanted)).await?);
+        told.extend(self.bridge_differences(tables).await?);
         findings.rules = tables.sandbox.differences(&self.sandbox).await?;
         findings.rules.extend(tables.host.differences(&self.host).await?);
         Ok(findings)

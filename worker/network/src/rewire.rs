@@ -16,7 +16,7 @@ impl Network {
     /// have that name. `None` removes `eth0`, with its routes and published ports.
     pub async fn set_access(&self, task: &str, access: Option<Access>) -> Result<Attachment, NetworkError> {
         let short = TaskShort::of(task)?;
-        if access.is_none() {
+        if access.is_none() && self.attachment(task).is_some_and(|held| !held.addresses.is_empty()) {
             self.publish(task, &[]).await?;
             self.set_routed(task, Vec::new()).await?;
         }

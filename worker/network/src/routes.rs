@@ -112,6 +112,16 @@ impl Links {
         address: IpAddr,
         prefix: u8,
     ) -> Result<(), LinkError> {
+        self.put_address_with(link, address, prefix, AddressFlags::Nodad | AddressFlags::Noprefixroute).await
+    }
+
+    /// Like [`Links::put_address`], with the kernel's route to the subnet.
+    pub(crate) async fn put_subnet_address(
+        &self,
+        link: &Link,
+        address: IpAddr,
+        prefix: u8,
+    ) -> Result<(), LinkError> {
         self.put_address_with(link, address, prefix, AddressFlags::Nodad).await
     }
 
@@ -125,7 +135,7 @@ impl Links {
     ) -> Result<(), LinkError> {
         // The kernel knows it of IPv6 only.
         let detection = if address.is_ipv6() { AddressFlags::Optimistic } else { AddressFlags::empty() };
-        self.put_address_with(link, address, prefix, detection).await
+        self.put_address_with(link, address, prefix, detection | AddressFlags::Noprefixroute).await
     }
 
     async fn put_address_with(
@@ -133,10 +143,9 @@ impl Links {
         link: &Link,
         address: IpAddr,
         prefix: u8,
-        detection: AddressFlags,
+        flags: AddressFlags,
     ) -> Result<(), LinkError> {
         let mut request = self.handle.address().add(link.index, address, prefix).replace();
-        let flags = AddressFlags::Noprefixroute | detection;
         request.message_mut().attributes.push(AddressAttribute::Flags(flags));
         request.execute().await.map_err(|error| LinkError::Address {
             address,

@@ -78,7 +78,7 @@ impl UplinkPlace<'_> {
     }
 
     async fn make(&self, name: &str) -> Result<Uplink, NetworkError> {
-        let mtu = host_mtu(self.host_links).await?;
+        let mtu = self.config.mtu.unwrap_or(host_mtu(self.host_links).await?);
         // The group goes in with the link, the alias cannot: a link with our group and no alias is a half-made one of ours.
         let pair = VethPair {
             name,
@@ -185,7 +185,7 @@ pub(crate) async fn is_from_older_version(host: &Namespace, link: &Link) -> bool
 }
 
 /// Returns the sysctls of the host's end.
-fn host_settings(link: &str, ipv6: bool) -> Vec<Setting> {
+pub(crate) fn host_settings(link: &str, ipv6: bool) -> Vec<Setting> {
     let ipv6_conf = |key: &str, value| Setting::new(format!("ipv6/conf/{link}/{key}"), value);
     let ipv4_conf = |key: &str, value| Setting::new(format!("ipv4/conf/{link}/{key}"), value);
     let mut settings = vec![

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use std::{fs, path::PathBuf};
 use worker_core::{
     lifecycle::{Lifecycle, start_error},
-    oci_spec::{ImageConfig, standalone},
+    oci_spec::{self, ImageConfig, standalone},
     templates,
 };
 use worker_runtime::logs;
@@ -86,7 +86,16 @@ impl Described<'_> {
         // The ports of a standalone container are withdrawn while it has no network for them.
         let has_ports =
             is_running && (own.is_none() || node.network.has_published_ports(&task.id.to_string()));
+        let (cgroups, confinement) =
+            (node.runtime.node_cgroups().version, &task.spec.task.container.confinement);
+        // A task gets the daemon's default when it starts.
+        let cgroupns = confinement
+            .cgroup_namespace
+            .or(node.container_defaults.cgroup_namespace.filter(|_| own.is_none()));
         ContainerDetails {
+            cgroupns: cgroupns.unwrap_or(oci_spec::cgroup_namespace(cgroups, confinement)).to_string(),
+            masked_paths: oci_spec::masked_paths(confinement),
+            readonly_paths: oci_spec::read_only_paths(cgroups, confinement),
             options: own.map(|own| options_to_wire(&own.options, name_of)),
             state: state.into(),
             started_at: started_at.map(|at| at.0),

@@ -77,7 +77,8 @@ impl Containers {
         };
         // Programs that listen everywhere are found on the loopback, and so are those that listen only there.
         let loopback: [IpAddr; 2] = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
-        let own = attachment.iter().flat_map(|attachment| &attachment.addresses).map(|own| own.address);
+        let own =
+            attachment.iter().flat_map(|attachment| attachment.external_addresses()).map(|own| own.address);
         let mut refused = String::new();
         for address in loopback.into_iter().chain(own) {
             let make = move || if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };

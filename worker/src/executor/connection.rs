@@ -1,7 +1,7 @@
 //! Connects a task's container to the node-local network and to its user-defined networks.
 
 use super::{
-    endpoint_settings::{join_sandbox, route_from_host, set_node_mac, stored_endpoints},
+    endpoint_settings::{bridge_port, join_sandbox, route_from_host, set_node_mac, stored_endpoints},
     name_lookup::name_lookup,
     node::Node,
 };
@@ -20,7 +20,7 @@ use proto::{
 };
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use tracing::warn;
-use worker_core::{dns::Requester, network::EndpointConfig, tables::Tables};
+use worker_core::{dns::Requester, known::Known, network::EndpointConfig, tables::Tables};
 use worker_dns::ResolverError;
 use worker_network::{
     Access, Attachment, Container, Interface, Mac, MacvlanError, NetworkError, OverlayError,
@@ -70,6 +70,8 @@ pub(crate) enum ConnectError {
 pub(super) enum WayOut {
     /// By the node's own network, which it is in besides.
     Node,
+    /// By the host, as the gateway of a Linux bridge.
+    Bridge,
     /// By the gateway of this network, which is on a link of the node.
     Link(NetworkId),
     /// Not at all.
@@ -77,8 +79,29 @@ pub(super) enum WayOut {
 }
 
 impl WayOut {
-    /// Decides for a container with these stored endpoints, whose user-defined networks are `networks`.
-    pub(super) fn with_endpoints(endpoints: &[EndpointConfig], networks: &[&NetworkInfo]) -> Self {
+    /// Decides for a container with these stored endpoints, whose user-defined networks are `networks`. One that `is_linked`
+    /// to the node-local network keeps that link while a network needs it, so that its connections continue.
+    pub(super) fn choose(
+        (endpoints, known): (&[EndpointConfig], &Known),
+        networks: &[&NetworkInfo],
+        is_linked: bool,
+    ) -> Self {
+        let has_bridge =
+            |network: &&NetworkInfo| known.local.get(network.id).is_some_and(|it| it.bridge_name.is_some());
+        let (bridged, others): (Vec<_>, Vec<_>) = networks.iter().copied().partition(has_bridge);
+        let is_routed =
+            others.iter().any(|network| known.local.get(network.id).is_some_and(|it| it.is_routed));
+        match Self::with_endpoints(endpoints, &others) {
+            Self::Node if is_linked || is_routed || endpoints.iter().any(EndpointConfig::is_bridge) => {
+                Self::Node
+            }
+            _ if bridged.iter().any(|network| !network.internal) => Self::Bridge,
+            other => other,
+        }
+    }
+
+    /// Decides without regard to Linux bridges.
+    fn with_endpoints(endpoints: &[EndpointConfig], networks: &[&NetworkInfo]) -> Self {
         if endpoints.iter().any(|it| it.is_bridge() || (it.is_detached() && !it.internal)) {
             Self::Node
         } else if networks.is_empty() && !endpoints.is_empty() {
@@ -138,11 +161,13 @@ async fn connect_all(
     let (named, endpoints) = (networks_of(task), stored_endpoints(node, task).await?);
     let infos: Vec<&NetworkInfo> =
         networks.iter().map(|it| &it.info).filter(|it| named.contains(&it.id)).collect();
-    let way_out = WayOut::with_endpoints(&endpoints, &infos);
+    let known = node.networks.snapshot();
+    let way_out = WayOut::choose((&endpoints, &known), &infos, false);
     let interfaces = interfaces(way_out == WayOut::Node, networks.len())?;
     let (id, access) = (task.id.to_string(), access_of(task, &endpoints));
     let attachment = match way_out {
         WayOut::Node => node.network.attach_with(&id, access).await?,
+        WayOut::Bridge => node.network.none(&id).await?,
         _ if access.host => return Err(ConnectError::NoWayToHost),
         WayOut::Link(_) => node.network.none_but(&id, true).await?,
         WayOut::None => node.network.none(&id).await?,
@@ -154,10 +179,21 @@ async fn connect_all(
     }
     // A standalone container has its MAC addresses in its endpoints.
     let mut mac = mac_of(task).filter(|_| endpoints.is_empty());
+    let (mut ports, mut networks) = (Vec::new(), networks.to_vec());
+    if way_out == WayOut::Bridge {
+        // Programs expect the default route on `eth0`.
+        networks.sort_by_key(|it| {
+            it.info.internal || known.local.get(it.info.id).is_none_or(|it| it.bridge_name.is_none())
+        });
+    }
     // The ingress network comes last: how it is linked depends on whether there is a way out.
     for (interface, network) in interfaces.zip(networks) {
         let id = network.info.id;
         let joined = match network.info.kind {
+            _ if let Some(port) = bridge_port(task, (&endpoints, &known), id, interface) => {
+                ports.push(port.clone());
+                port.addresses
+            }
             NetworkKind::Overlay | NetworkKind::Bridge => {
                 join_sandbox(node, (task, &attachment), &endpoints, id, interface).await?
             }
@@ -175,6 +211,8 @@ async fn connect_all(
             addresses.extend(joined.iter().map(|held| held.address));
         }
     }
+    let attachment = node.network.set_bridge_ports(&id, ports).await?;
+    node.network.set_eth1_alias(&attachment, true).await?;
     if let Some(mac) = mac {
         node.network.set_mac(&attachment, Interface(0), mac).await?;
     }
@@ -285,7 +323,8 @@ pub(crate) fn containers_of(
         (held.network, Container { number: held.number, interface: Interface(interface), ipv6: None })
     };
     let held = (first..=u8::MAX).zip(&task.addresses);
-    held.filter(|(_, held)| !is_on_link(held.network)).map(container).collect()
+    let is_bridged = |network| attachment.bridges.iter().any(|port| port.network == network);
+    held.filter(|(_, held)| !is_on_link(held.network) && !is_bridged(held.network)).map(container).collect()
 }
 
 #[cfg(test)]

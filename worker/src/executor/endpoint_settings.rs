@@ -7,7 +7,7 @@ use proto::model::{NetworkId, Task};
 use std::net::Ipv4Addr;
 use worker_core::{
     known::Known,
-    network::{EndpointConfig, EndpointNetwork},
+    network::{BridgePort, EndpointConfig, EndpointNetwork},
     own_task::is_own,
 };
 use worker_network::{Attachment, Container, Interface, InterfaceAddress};
@@ -40,6 +40,23 @@ pub(super) async fn join_sandbox(
         node.network.set_mac(attachment, interface, mac).await?;
     }
     Ok(addresses)
+}
+
+/// Returns a container's port in a network, if that has a Linux bridge.
+pub(super) fn bridge_port(
+    task: &Task,
+    (endpoints, known): (&[EndpointConfig], &Known),
+    network: NetworkId,
+    interface: Interface,
+) -> Option<BridgePort> {
+    let (local, number) =
+        (known.local.get(network)?, task.addresses.iter().find(|held| held.network == network)?.number);
+    // A disconnect removes the endpoint before the task's connection.
+    let default = EndpointConfig::detached(local.spec.internal);
+    let endpoint = endpoints.iter().find(|endpoint| endpoint.id() == Some(network)).unwrap_or(&default);
+    let addresses = local.bridge_addresses(number, endpoint.ipv6)?;
+    let (mac, host_access) = (mac_address(endpoint, &addresses)?, task.spec.task.container.wants_host());
+    Some(BridgePort { network, interface, addresses, mac, internal: local.spec.internal, host_access })
 }
 
 /// Sets the MAC address of a new link to the node-local network. Outside `bridge` the link also gets the address that was
@@ -82,5 +99,10 @@ fn routed(
         }
         EndpointNetwork::Cluster(_) | EndpointNetwork::Detached => None,
     };
-    endpoints.iter().filter_map(address).collect()
+    let mut routed: Vec<Ipv4Addr> = endpoints.iter().filter_map(address).collect();
+    // It is the source of connections to the gateway.
+    if !routed.is_empty() && !routed.contains(&on_node) {
+        routed.push(on_node);
+    }
+    routed
 }

@@ -40,7 +40,7 @@ pub(super) async fn plan(
     let process = spec.process().as_ref();
     let created_at = Timestamp::from_millisecond(task.created_at.0).unwrap_or_default();
     let facts = Facts {
-        id: task.id.to_string(),
+        id: proto::container_id::long(&task.id.to_string()),
         // What runs beside the services has a name of its own.
         name: if is_own(task) { task.spec.name.to_string() } else { task.name() },
         image_id,

@@ -220,7 +220,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         let endpoints = stored_endpoints(self.node, self.task).await?;
         let ports =
             if is_disconnected(&endpoints) { Vec::new() } else { host_ports::host_ports(&self.task.spec) };
-        host_ports::check_free(self.node.network.host(), &ports).await?;
+        host_ports::check_publishable(&self.node.network, &ports).await?;
         let image = self.image_source().await?;
         self.go_on()?;
         self.check_required_volumes()?;
@@ -404,11 +404,14 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         standalone: Option<&StandaloneInputs>,
     ) -> Content {
         let network = self.task.spec.task.network;
-        let Connection { addresses, names, .. } = connection;
-        let gateway = match network {
+        let Connection { addresses, names, attachment } = connection;
+        let mut gateway: Vec<std::net::IpAddr> = match network {
             TaskNetwork::Host => vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
             TaskNetwork::Node | TaskNetwork::None => self.node.network.host_gateway().await,
         };
+        if attachment.is_some_and(|it| it.external_addresses().iter().all(|held| held.address.is_ipv4())) {
+            gateway.retain(|address| address.is_ipv4());
+        }
         let mut extra_hosts = etc_files::extra_hosts(&self.task.spec.task.container.hosts, &gateway);
         extra_hosts.push_str(standalone.map_or("", |it| it.links.hosts.as_str()));
         let of_service = self.task.spec.task.container.kernel.as_ref().map(|it| &it.domainname);

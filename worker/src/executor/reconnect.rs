@@ -2,7 +2,7 @@
 
 use super::{
     connection::{ConnectError, WayOut, access_of, dns_client, networks_of},
-    endpoint_settings::{join_sandbox, route_from_host, set_node_mac, stored_endpoints},
+    endpoint_settings::{bridge_port, join_sandbox, route_from_host, set_node_mac, stored_endpoints},
     name_lookup::name_lookup,
     node::Node,
 };
@@ -10,7 +10,7 @@ use crate::{
     blocking::blocking,
     ledger::LedgerError,
     network::{
-        host_ports::{PortError, check_free, host_ports},
+        host_ports::{PortError, check_publishable, host_ports},
         networks::NetworkFault,
     },
 };
@@ -57,6 +57,7 @@ pub(super) async fn reconnect(node: &Arc<Node>, task: &Task) -> Result<(), Conne
     let Some(mut attachment) = node.network.attachment(&task.id.to_string()) else { return Ok(()) };
     let (endpoints, known) = (stored_endpoints(node, task).await?, node.networks.snapshot());
     if !endpoints.is_empty() {
+        node.network.set_eth1_alias(&attachment, false).await?;
         attachment = relink(node, task, &attachment, (&endpoints, &known), &mut joined).await?;
     }
     // Interfaces in macvlan networks do not change while a container runs.
@@ -70,6 +71,7 @@ pub(super) async fn reconnect(node: &Arc<Node>, task: &Task) -> Result<(), Conne
         join_sandbox(node, (task, &attachment), &endpoints, network, interface).await?;
         joined.insert(network, interface);
     }
+    node.network.set_eth1_alias(&attachment, true).await?;
     for connection in task.connections.iter() {
         if connection.leaving {
             node.networks.release_local(task.id, Some(connection.network));
@@ -78,8 +80,8 @@ pub(super) async fn reconnect(node: &Arc<Node>, task: &Task) -> Result<(), Conne
     name(node, task, &attachment, &endpoints).await
 }
 
-/// Adds, changes or removes a standalone container's link to the node-local network, with its routes and published ports.
-/// A network that has the link's name, `eth0`, is left and removed from `joined`, to be joined again with another name.
+/// Adds, changes or removes a standalone container's link to the node-local network and its bridge ports, with its routes and
+/// published ports. A network that has the link's name, `eth0`, is left and removed from `joined`, to get another name.
 async fn relink(
     node: &Node,
     task: &Task,
@@ -89,7 +91,7 @@ async fn relink(
 ) -> Result<Attachment, ConnectError> {
     let infos: Vec<&NetworkInfo> =
         networks_of(task).into_iter().filter_map(|id| known.get(id)).map(|it| &it.info).collect();
-    let is_linked = WayOut::with_endpoints(endpoints, &infos) == WayOut::Node;
+    let is_linked = WayOut::choose((endpoints, known), &infos, !before.addresses.is_empty()) == WayOut::Node;
     let is_new = is_linked && before.addresses.is_empty();
     let at_eth0 =
         joined.iter().find(|(_, interface)| **interface == Interface(0)).map(|(network, _)| *network);
@@ -97,13 +99,29 @@ async fn relink(
         node.network.overlays().leave(task.id, network).await?;
         joined.remove(&network);
     }
+    let mut ports = before.bridges.clone();
+    ports.retain(|port| {
+        wanted(task).any(|it| it.network == port.network) && !(is_new && port.interface == Interface(0))
+    });
+    node.network.set_bridge_ports(&before.task, ports.clone()).await?;
     let access = is_linked.then(|| access_of(task, endpoints));
     let attachment = node.network.set_access(&before.task, access).await?;
     if is_new {
         set_node_mac(node, &attachment, endpoints).await?;
     }
+    joined.extend(ports.iter().map(|port| (port.network, port.interface)));
+    for network in wanted(task).map(|it| it.network) {
+        let interface = free_interface(&attachment, joined.values().copied())?;
+        if let Some(port) = bridge_port(task, (endpoints, known), network, interface)
+            .filter(|_| !joined.contains_key(&network))
+        {
+            ports.push(port);
+            joined.insert(network, interface);
+        }
+    }
+    let attachment = node.network.set_bridge_ports(&before.task, ports).await?;
     let attachment = route_from_host(node, task, &attachment, endpoints).await?;
-    let ports = if is_linked { host_ports(&task.spec) } else { Vec::new() };
+    let ports = if attachment.external_addresses().is_empty() { Vec::new() } else { host_ports(&task.spec) };
     let ports = publish(node, &before.task, ports).await?;
     let (ledger, id, held) = (node.ledger.clone(), task.id, attachment.clone());
     let record = move || -> Result<(), LedgerError> {
@@ -121,14 +139,16 @@ async fn relink(
 /// the conflict must not block its network changes.
 async fn publish(node: &Node, task: &str, ports: Vec<HostPort>) -> Result<Vec<HostPort>, ConnectError> {
     let conflict = if !node.network.has_published_ports(task)
-        && let Err(error @ PortError::InUse { .. }) = check_free(node.network.host(), &ports).await
+        && let Err(error @ PortError::InUse { .. }) = check_publishable(&node.network, &ports).await
     {
         error.to_string()
     } else {
         let published = node.network.publish(task, &ports).await;
         match published {
             Ok(()) => return Ok(ports),
-            Err(NetworkError::Ledger(error @ NetworkLedgerError::PortTaken { .. })) => error.to_string(),
+            Err(NetworkError::Ledger(
+                error @ (NetworkLedgerError::PortTaken { .. } | NetworkLedgerError::PortTwice { .. }),
+            )) => error.to_string(),
             Err(error) => return Err(error.into()),
         }
     };
@@ -137,6 +157,7 @@ async fn publish(node: &Node, task: &str, ports: Vec<HostPort>) -> Result<Vec<Ho
         error = conflict,
         "container connected without its published ports; free the port and restart the container"
     );
+    node.network.publish(task, &[]).await?;
     Ok(Vec::new())
 }
 
@@ -209,6 +230,7 @@ mod tests {
             access: Access::default(),
             has_other_way_out: false,
             routed: Vec::new(),
+            bridges: Vec::new(),
         };
         let free = |addresses, taken: &[u8]| {
             let taken = taken.iter().copied().map(Interface);

@@ -5,7 +5,10 @@
 //! <data>/task-files/<task>/hosts  hostname  resolv.conf  dns-server  probes.json  log.json  log-sent.json
 //! ```
 
-use proto::model::{TaskId, TaskNetwork};
+use proto::{
+    container_id,
+    model::{TaskId, TaskNetwork},
+};
 use std::{
     fs,
     io::{self, Read},
@@ -72,7 +75,11 @@ impl TaskFiles {
     /// Says which files [`write`](Self::write) makes for a task.
     pub(crate) fn paths(&self, task: TaskId) -> GeneratedFiles {
         let path = |name| Some(self.folder(task).join(name));
-        GeneratedFiles { hosts: path("hosts"), hostname: path("hostname"), resolv_conf: path("resolv.conf") }
+        GeneratedFiles {
+            hosts: path("hosts"),
+            hostname: self.hostname_link(task).or(path("hostname")),
+            resolv_conf: path("resolv.conf"),
+        }
     }
 
     /// Makes a task's files. Waits for the disk.
@@ -103,9 +110,20 @@ impl TaskFiles {
         let path = directory.join("hostname");
         fs::write(&path, format!("{hostname}\n")).map_err(|source| TaskFilesError {
             verb: "write",
-            path,
+            path: path.clone(),
             source,
-        })
+        })?;
+        let Some(link) = self.hostname_link(task).filter(|link| !link.exists()) else { return Ok(()) };
+        let made = fs::DirBuilder::new().recursive(true).mode(0o711).create(link.with_file_name(""));
+        let linked = made.and_then(|()| fs::hard_link(&path, &link));
+        linked.map_err(|source| TaskFilesError { verb: "create", path: link, source })
+    }
+
+    /// Returns the hard link to `hostname` that a container with a long ID mounts. Programs find their container's ID by
+    /// searching `mountinfo` for such a path.
+    fn hostname_link(&self, task: TaskId) -> Option<PathBuf> {
+        let id = Some(container_id::long(&task.to_string())).filter(|id| *id != task.to_string())?;
+        Some(self.folder(task).join("docker/containers").join(id).join("hostname"))
     }
 
     /// Returns the host name of a container's current or last run; `None` before its first start. Blocking.

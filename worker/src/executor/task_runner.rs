@@ -255,7 +255,7 @@ impl TaskRunner {
                 return self.fail("cannot start task", &error).await;
             }
         }
-        if let Err(error) = host_ports::check_free(self.node.network.host(), &ports).await {
+        if let Err(error) = host_ports::check_publishable(&self.node.network, &ports).await {
             return self.fail("cannot start task", &error).await;
         }
         if !ports.is_empty()

@@ -2,7 +2,7 @@
 //!
 //! Each peer has a row of its own, so that a joining node costs one small write. The default data path has no rows.
 
-use super::{Ledger, LedgerError, damaged, encode};
+use super::{DATA_PATH_FORMAT, Ledger, LedgerError, damaged, encode};
 use proto::model::{DataPath, NodeId, TunnelConfig, TunnelPeer};
 use std::{collections::BTreeMap, sync::atomic::Ordering};
 use storage::disk::{KeyRange, Op, Table};
@@ -47,7 +47,7 @@ impl Ledger {
         let mut ops = vec![Op::put(DATA_PATH, SETTINGS_KEY, encode(&DataPath { encryption, ..*wanted }))];
         ops.extend(removed.map(|node| Op::remove(DATA_PATH, node.to_string())));
         ops.extend(changed.map(|(node, peer)| Op::put(DATA_PATH, node.to_string(), encode(peer))));
-        self.has_latest_format.store(true, Ordering::Relaxed);
+        self.format.fetch_max(DATA_PATH_FORMAT, Ordering::Relaxed);
         self.write(ops)
     }
 
@@ -60,7 +60,7 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{FORMAT, FORMAT_KEY, LEDGER_FORMAT, OwnTask};
+    use crate::ledger::{FORMAT, FORMAT_KEY, OwnTask};
     use proptest::{collection, prelude::*};
     use proto::testing;
     use std::sync::Arc;
@@ -93,6 +93,6 @@ mod tests {
         let (ledger, task) = (open(&disk), testing::sample(testing::task()));
         ledger.make_own(task.id, OwnTask::default());
         ledger.apply(&[LedgerChange::Put(Box::new(task))]).unwrap();
-        assert_eq!(format(), LEDGER_FORMAT.to_be_bytes(), "a standalone container must not lower it");
+        assert_eq!(format(), DATA_PATH_FORMAT.to_be_bytes(), "a standalone container must not lower it");
     }
 }

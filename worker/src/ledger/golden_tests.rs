@@ -126,11 +126,11 @@ fn data_path_sample() -> DataPath {
 }
 
 impl Content {
-    fn sample(format: u32, tasks: Vec<Task>) -> Self {
+    fn sample(format: u32, mut tasks: Vec<Task>) -> Self {
         let (task, node) = (TaskId::from_bits(1), NodeId::from_bits(2));
         let (network, service) = (NetworkId::from_bits(3), ServiceId::from_bits(4));
         let host_ip: proto::model::HostIp = "192.0.2.2".parse().unwrap();
-        let holding = typed(json!({
+        let mut holding: Holding = typed(json!({
             "attachment": {
                 "task": task,
                 "netns": "/run/shoal/netns/1",
@@ -141,6 +141,16 @@ impl Content {
             "ports": [{"protocol": "udp", "published": 5353, "target": 53, "host_ip": host_ip}],
             "devices": [{"kind": "a.example/card", "name": "one", "files": ["/dev/card1"]}],
         }));
+        let mut local_networks: Vec<_> = (format >= 2).then(local_network_sample).into_iter().collect();
+        if format >= 4 {
+            holding.attachment.as_mut().unwrap().bridges = typed(json!([{
+                "network": local_networks[0].id, "interface": 1, "mac": [2, 0, 0, 0, 0, 9], "internal": true, "host_access": true,
+                "addresses": [{"address": "172.31.0.9", "prefix": 24, "gateway": "172.31.0.1"}],
+            }]));
+            local_networks[0].bridge_name = Some("br-back".into());
+            local_networks[0].ipv6_range = "fd00:31::1:0/112".parse().ok();
+            Arc::make_mut(&mut tasks[0].spec).name = typed(json!("long-".repeat(20)));
+        }
         let mut table = NetworkTable::new(typed(json!({
             "id": network,
             "name": "front",
@@ -181,7 +191,7 @@ impl Content {
             tasks,
             holdings: [(task, holding)].into(),
             standalone: standalone.collect(),
-            local_networks: (format >= 2).then(local_network_sample).into_iter().collect(),
+            local_networks,
             data_path: if format >= 3 { data_path_sample() } else { DataPath::default() },
             networks: [table].into_iter().collect(),
             ports: typed(

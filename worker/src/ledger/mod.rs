@@ -35,7 +35,7 @@ use std::{
     path::PathBuf,
     sync::{
         Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicU32, Ordering},
     },
 };
 use storage::disk::{Disk, DiskError, KeyRange, KeyValue, Op, Table};
@@ -47,9 +47,12 @@ use worker_core::{
 
 /// The newest format of the ledger that this version reads.
 ///
+/// Format 4 adds Linux bridges, long container names, and port numbers with several bindings. An older version could not start
+/// with them. A ledger is marked as format 4 by [`Ledger::require_latest_format`].
+pub const LEDGER_FORMAT: u32 = 4;
 /// Format 3 adds the data path. An older version would ignore it, and send VXLAN in clear or to the wrong port. A ledger is marked
 /// as format 3 by the first write of a data path that is not the default.
-pub const LEDGER_FORMAT: u32 = 3;
+const DATA_PATH_FORMAT: u32 = 3;
 /// Format 2 adds the options of standalone containers. An older version would ignore them and start such a container with
 /// the wrong namespaces. A ledger is marked as format 2 by the first write of such a row or of a local network, so a node
 /// that runs only service tasks can still be downgraded.
@@ -97,6 +100,9 @@ pub enum LedgerError {
         "the disk of this node's data directory is full: running containers continue, but none can start until space is freed"
     )]
     Behind,
+    /// The previous release could not read it.
+    #[error("{0} would prevent a rollback of the upgrade: run `shoal swarm upgrade --finalize` first")]
+    UpgradeHeld(&'static str),
     /// A newer program wrote it.
     #[error(
         "this node's task store has format {found}, but this version supports {LEDGER_FORMAT}; run the newer version again"
@@ -147,8 +153,9 @@ pub struct Ledger {
     coming: Arc<Mutex<BTreeMap<TaskId, OwnTask>>>,
     /// Held while the row of a standalone container is read and written back.
     updating: Arc<Mutex<()>>,
-    /// Whether it has [`LEDGER_FORMAT`]. Every write then ends with that mark, so that [`mark_format`] cannot lower it.
-    has_latest_format: Arc<AtomicBool>,
+    /// Its format, from [`DATA_PATH_FORMAT`] on. Every write then ends with that mark, so that [`mark_format`] cannot lower it.
+    format: Arc<AtomicU32>,
+    upgrade_hold: Option<Arc<PathBuf>>,
 }
 
 impl Ledger {
@@ -173,7 +180,8 @@ impl Ledger {
             disk: Arc::new(disk),
             coming: Arc::default(),
             updating: Arc::default(),
-            has_latest_format: Arc::default(),
+            format: Arc::default(),
+            upgrade_hold: None,
         };
         match ledger.disk.get(FORMAT, FORMAT_KEY).map_err(LedgerError::Read)? {
             None => ledger.write(vec![Op::put(FORMAT, FORMAT_KEY, INITIAL_FORMAT.to_be_bytes())])?,
@@ -184,10 +192,30 @@ impl Ledger {
                 if found > LEDGER_FORMAT {
                     return Err(LedgerError::Newer { found });
                 }
-                ledger.has_latest_format.store(found == LEDGER_FORMAT, Ordering::Relaxed);
+                ledger.format.store(found, Ordering::Relaxed);
             }
         }
         Ok(ledger)
+    }
+
+    /// Sets the file whose existence keeps the ledger readable by the previous release.
+    pub fn with_upgrade_hold(self, file: Option<PathBuf>) -> Self {
+        Self { upgrade_hold: file.map(Arc::new), ..self }
+    }
+
+    /// Whether [`Ledger::require_latest_format`] would fail.
+    pub fn is_upgrade_held(&self) -> bool {
+        self.format.load(Ordering::Relaxed) < LEDGER_FORMAT
+            && self.upgrade_hold.as_ref().is_some_and(|file| file.try_exists().unwrap_or(true))
+    }
+
+    /// Marks the ledger as [`LEDGER_FORMAT`] with the next write, before `feature` is used.
+    pub fn require_latest_format(&self, feature: &'static str) -> Result<(), LedgerError> {
+        if self.is_upgrade_held() {
+            return Err(LedgerError::UpgradeHeld(feature));
+        }
+        self.format.store(LEDGER_FORMAT, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Every task, with the status that was last recorded.
@@ -262,8 +290,8 @@ impl Ledger {
     }
 
     fn write(&self, mut ops: Vec<Op>) -> Result<(), LedgerError> {
-        if self.has_latest_format.load(Ordering::Relaxed) {
-            ops.push(Op::put(FORMAT, FORMAT_KEY, LEDGER_FORMAT.to_be_bytes()));
+        if let format @ DATA_PATH_FORMAT.. = self.format.load(Ordering::Relaxed) {
+            ops.push(Op::put(FORMAT, FORMAT_KEY, format.to_be_bytes()));
         }
         self.disk.batch(ops).map_err(LedgerError::Write)
     }

@@ -69,6 +69,9 @@ impl Ledger {
 
     /// Stores a local network durably.
     pub fn put_local_network(&self, network: &LocalNetwork) -> Result<(), LedgerError> {
+        if network.bridge_name.is_some() {
+            self.require_latest_format("a Linux bridge")?;
+        }
         self.write(vec![Op::put(LOCAL, network.id.to_string(), encode(network)), mark_format()])
     }
 

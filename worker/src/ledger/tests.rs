@@ -84,8 +84,8 @@ fn a_copy_has_all_that_the_ledger_had() {
 #[test]
 fn a_ledger_of_a_newer_version_is_refused() {
     let disk = MemDisk::new();
-    disk.batch(vec![Op::put(FORMAT, FORMAT_KEY, 4u32.to_be_bytes())]).unwrap();
-    assert!(matches!(Ledger::open(Arc::new(disk)), Err(LedgerError::Newer { found: 4 })));
+    disk.batch(vec![Op::put(FORMAT, FORMAT_KEY, 5u32.to_be_bytes())]).unwrap();
+    assert!(matches!(Ledger::open(Arc::new(disk)), Err(LedgerError::Newer { found: 5 })));
 }
 
 #[test]
@@ -95,4 +95,17 @@ fn a_damaged_row_is_named() {
     disk.batch(vec![Op::put(TASKS, key(id), b"{".to_vec())]).unwrap();
     let error = open(&disk).tasks().unwrap_err().to_string();
     assert!(error.contains(&id.to_string()) && error.contains("move `ledger.sealed`"), "{error}");
+}
+
+#[test]
+fn the_latest_format_waits_until_an_upgrade_is_finalized() {
+    let (disk, hold) = (storage::disk::MemDisk::new(), tempfile::NamedTempFile::new().unwrap());
+    let ledger =
+        Ledger::open(Arc::new(disk.clone())).unwrap().with_upgrade_hold(Some(hold.path().to_owned()));
+    let format = || ledger.apply(&[]).map(|()| disk.get(FORMAT, FORMAT_KEY).unwrap().unwrap()).unwrap();
+    assert!(matches!(ledger.require_latest_format("this"), Err(LedgerError::UpgradeHeld(_))));
+    assert_eq!(format(), INITIAL_FORMAT.to_be_bytes());
+    drop(hold);
+    ledger.require_latest_format("this").unwrap();
+    assert_eq!(format(), LEDGER_FORMAT.to_be_bytes());
 }

@@ -81,6 +81,9 @@ fn addresses(
     }
     let info = &known.get(config.id()?)?.info;
     let number = task.addresses.iter().find(|held| held.network == info.id)?.number;
+    if let Some(port) = attachment.bridges.iter().find(|port| port.network == info.id) {
+        return Some(port.addresses.clone());
+    }
     Some(match info.kind {
         NetworkKind::Macvlan(_) => macvlan::container_addresses(info, number),
         NetworkKind::Overlay | NetworkKind::Bridge => {

@@ -10,7 +10,7 @@ use worker_core::{
     listeners::{Listener, sctp_listeners, tcp_listeners, udp_listeners},
     network::{HostPort, Opening, PortKey, Protocol},
 };
-use worker_network::{Namespace, NamespaceError};
+use worker_network::{Namespace, NamespaceError, Network};
 
 /// The first port that the system chooses for programs that ask for any, in a network namespace that was just made.
 const FIRST_CHOSEN_PORT: u16 = 32_768;
@@ -44,12 +44,21 @@ pub(crate) fn host_ports(spec: &ServiceSpec) -> Vec<HostPort> {
     spec.host_ports().filter_map(host_port).collect()
 }
 
-/// Refuses ports that a program of the node listens on.
-pub(crate) async fn check_free(host: &Namespace, ports: &[HostPort]) -> Result<(), PortError> {
+/// Rejects ports that a process of the node listens on. Conflicts with relays are found when the ports are published.
+pub(crate) async fn check_publishable(network: &Network, ports: &[HostPort]) -> Result<(), PortError> {
     if ports.is_empty() {
         return Ok(());
     }
-    let listeners = Listeners::of(host).await?;
+    let mut relays = network.relay_addresses().await;
+    let mut listeners = Listeners::of(network.host()).await?;
+    relays.extend(network.relay_addresses().await);
+    for (protocol, found) in &mut listeners.0 {
+        found.retain(|listener| !relays.contains(&(*protocol, listener.address)));
+    }
+    check_all(&listeners, ports)
+}
+
+fn check_all(listeners: &Listeners, ports: &[HostPort]) -> Result<(), PortError> {
     let opening = |port: &HostPort| Opening { key: port.key(), host_ip: port.host_ip };
     ports.iter().try_for_each(|port| listeners.check_free(opening(port)))
 }
@@ -86,6 +95,17 @@ impl Listeners {
     pub(crate) fn accepts_tcp(&self, port: u16) -> bool {
         let mut addresses = self.0.get(&Protocol::Tcp).into_iter().flatten().map(|listener| listener.address);
         addresses.any(|address| address.port() == port && !address.ip().to_canonical().is_loopback())
+    }
+
+    /// Returns the addresses other than loopback at which a port has listeners.
+    pub(crate) fn addresses_at(&self, key: PortKey) -> impl Iterator<Item = IpAddr> {
+        let found = self
+            .0
+            .get(&key.protocol)
+            .into_iter()
+            .flatten()
+            .filter(move |it| it.address.port() == key.port.get());
+        found.map(|it| it.address.ip().to_canonical()).filter(|address| !address.is_loopback())
     }
 
     /// One that waits at a port, and would lose peers if it were published.
@@ -177,18 +197,19 @@ mod tests {
             target: 80.try_into().unwrap(),
             host_ip: None,
         };
-        let error = check_free(&host, &[port(Protocol::Tcp)]).await.unwrap_err().to_string();
+        let error =
+            check_all(&Listeners::of(&host).await.unwrap(), &[port(Protocol::Tcp)]).unwrap_err().to_string();
         let own = format!("(process {})", std::process::id());
         assert!(error.contains("port 8080/tcp") && error.contains(&own), "{error}");
-        check_free(&host, &[port(Protocol::Udp)]).await.unwrap();
+        check_all(&Listeners::of(&host).await.unwrap(), &[port(Protocol::Udp)]).unwrap();
         let elsewhere = HostPort { host_ip: Some("10.0.0.5".parse().unwrap()), ..port(Protocol::Tcp) };
-        check_free(&host, &[elsewhere]).await.unwrap();
+        check_all(&Listeners::of(&host).await.unwrap(), &[elsewhere]).unwrap();
         let there = HostPort { host_ip: Some("127.0.0.0/8".parse().unwrap()), ..port(Protocol::Tcp) };
-        check_free(&host, &[there]).await.unwrap_err();
+        check_all(&Listeners::of(&host).await.unwrap(), &[there]).unwrap_err();
         drop(listener);
         let everywhere = host.run(|| TcpListener::bind("0.0.0.0:8080").unwrap()).await.unwrap();
-        check_free(&host, &[elsewhere]).await.unwrap_err();
+        check_all(&Listeners::of(&host).await.unwrap(), &[elsewhere]).unwrap_err();
         drop(everywhere);
-        check_free(&host, &[port(Protocol::Tcp)]).await.unwrap();
+        check_all(&Listeners::of(&host).await.unwrap(), &[port(Protocol::Tcp)]).unwrap();
     }
 }

@@ -1,8 +1,10 @@
 //! Routes and addresses of the host, which networks should not overlap.
 
 use ipnet::IpNet;
-use nix::ifaddrs::{InterfaceAddress, getifaddrs};
-use proto::model::NodeDescription;
+use proto::{
+    host_interfaces::{self, is_shoal_interface},
+    model::NodeDescription,
+};
 use std::{
     collections::BTreeSet,
     fs,
@@ -18,30 +20,33 @@ const IPV6_ROUTES: &str = "/proc/self/net/ipv6_route";
 /// read is left out.
 pub fn surrounded(mut description: NodeDescription, network: &NetworkConfig) -> NodeDescription {
     let own = [network.ipv4.to_string(), network.ipv6.to_string()];
-    description.local_subnets = around().collect();
+    description.local_subnets = routes(|interface| !is_shoal_interface(interface)).into_iter().collect();
     description.container_subnets = own.iter().filter_map(|subnet| subnet.parse().ok()).collect();
     description.addresses = addresses();
     description
 }
 
-/// What the host has routes to, besides the default ones.
+/// Returns the destinations of the host's routes, except the default ones.
 pub(crate) fn around() -> impl Iterator<Item = IpNet> {
-    let ipv4 = fs::read_to_string(IPV4_ROUTES).unwrap_or_default();
-    let ipv6 = fs::read_to_string(IPV6_ROUTES).unwrap_or_default();
-    let ipv4: Vec<String> = ipv4.lines().filter_map(ipv4_route).collect();
-    let ipv6: Vec<String> = ipv6.lines().filter_map(ipv6_route).collect();
-    ipv4.into_iter().chain(ipv6).filter_map(|subnet| subnet.parse().ok())
+    routes(|_| true).into_iter()
 }
 
-/// The host's addresses, without those of one link only.
+fn routes(is_included: impl Fn(&str) -> bool) -> Vec<IpNet> {
+    let ipv4 = fs::read_to_string(IPV4_ROUTES).unwrap_or_default();
+    let ipv6 = fs::read_to_string(IPV6_ROUTES).unwrap_or_default();
+    let ipv4 = ipv4.lines().filter_map(|line| ipv4_route(line).zip(line.split_whitespace().next()));
+    let ipv6 = ipv6.lines().filter_map(|line| ipv6_route(line).zip(line.split_whitespace().last()));
+    ipv4.chain(ipv6)
+        .filter(|(_, interface)| is_included(interface))
+        .filter_map(|(subnet, _)| subnet.parse().ok())
+        .collect()
+}
+
+/// Returns the addresses at which other machines may reach the host.
 fn addresses() -> BTreeSet<IpAddr> {
-    let links = getifaddrs().into_iter().flatten();
-    let address = |link: InterfaceAddress| {
-        let address = link.address?;
-        let ipv4 = address.as_sockaddr_in().map(|it| IpAddr::V4(it.ip()));
-        ipv4.or_else(|| Some(IpAddr::V6(address.as_sockaddr_in6()?.ip())))
-    };
-    links.filter_map(address).filter(|address| !is_of_link(*address)).collect()
+    let external = host_interfaces::addresses()
+        .filter(|(name, address)| !is_of_link(*address) && !is_shoal_interface(name));
+    external.map(|(_, address)| address).collect()
 }
 
 /// The subnet of a line of [`IPV4_ROUTES`] that is no default route: interface, destination, gateway,

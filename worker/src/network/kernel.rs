@@ -1,9 +1,12 @@
 //! Backend to which cluster networks are applied: this node's kernel, shared with the host's own processes.
 
-use crate::{ledger::Ledger, network::ingress_ports::IngressPorts};
+use crate::{
+    ledger::Ledger,
+    network::{ingress_ports::IngressPorts, networks::Networks},
+};
 use proto::model::{NetworkId, NetworkKind, NetworkTable};
 use tokio::sync::Mutex;
-use worker_network::{MacvlanError, Network, OverlayError};
+use worker_network::{MacvlanError, Network, NetworkError, OverlayError};
 
 /// What networks are carried out in.
 pub(crate) trait Kernel {
@@ -22,6 +25,8 @@ pub(crate) enum KernelError {
     Overlay(#[from] OverlayError),
     #[error(transparent)]
     Macvlan(#[from] MacvlanError),
+    #[error(transparent)]
+    Bridge(#[from] NetworkError),
 }
 
 /// How much of a network could be carried out.
@@ -35,22 +40,28 @@ pub(crate) enum Extent {
 /// The kernel of this node.
 pub(crate) struct NodeKernel<'a> {
     network: &'a Network,
+    networks: &'a Networks,
     ports: Mutex<IngressPorts>,
 }
 
 impl<'a> NodeKernel<'a> {
-    pub(crate) fn new(network: &'a Network, ledger: Ledger) -> Self {
-        Self { network, ports: Mutex::new(IngressPorts::kept_in(ledger)) }
+    pub(crate) fn new(network: &'a Network, networks: &'a Networks, ledger: Ledger) -> Self {
+        Self { network, networks, ports: Mutex::new(IngressPorts::kept_in(ledger)) }
     }
 }
 
 impl Kernel for NodeKernel<'_> {
     fn list(&self) -> Vec<NetworkId> {
         let (overlays, macvlans) = (self.network.overlays(), self.network.macvlans());
-        overlays.list().into_iter().chain(macvlans.list()).collect()
+        overlays.list().into_iter().chain(macvlans.list()).chain(self.network.bridges()).collect()
     }
 
     async fn apply(&self, table: &NetworkTable) -> Result<Extent, KernelError> {
+        let id = table.info.id;
+        if let Some(bridge) = self.networks.snapshot().local.get(id).and_then(|network| network.bridge()) {
+            self.network.apply_bridge(id, bridge).await?;
+            return Ok(Extent::Whole);
+        }
         if let NetworkKind::Macvlan(_) = table.info.kind {
             self.network.macvlans().apply(&table.info).await?;
             return Ok(Extent::Whole);
@@ -61,6 +72,9 @@ impl Kernel for NodeKernel<'_> {
     }
 
     async fn remove(&self, id: NetworkId) -> Result<(), KernelError> {
+        if self.network.bridges().contains(&id) {
+            return Ok(self.network.remove_bridge(id).await?);
+        }
         if self.network.macvlans().list().contains(&id) {
             return Ok(self.network.macvlans().remove(id).await?);
         }

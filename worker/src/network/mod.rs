@@ -6,6 +6,7 @@ pub(crate) mod host_dns;
 pub(crate) mod host_ports;
 pub(crate) mod host_routes;
 pub(crate) mod ingress_ports;
+pub(crate) mod ipv6_clients;
 pub(crate) mod kernel;
 pub(crate) mod local_subnets;
 pub(crate) mod members;

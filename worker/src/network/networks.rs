@@ -275,7 +275,10 @@ impl Networks {
         // Until the managers send their tables, an unknown network may be one that the ledger lacks, and have containers.
         let goes =
             |id: &NetworkId| wanted.get(*id).is_none() && (wanted.is_all() || self.removed().contains(id));
-        for id in kernel.list().into_iter().filter(goes) {
+        let present = kernel.list();
+        // A request removes its bridge itself.
+        self.removed().retain(|id| present.contains(id) || wanted.get(*id).is_some());
+        for id in present.into_iter().filter(goes) {
             // One that was told again meanwhile may have a task in it that came before the line above.
             if stop.is_cancelled() || self.wanted(id).is_some() {
                 continue;

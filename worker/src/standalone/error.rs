@@ -120,6 +120,7 @@ impl StandaloneError {
             | Self::OfService(_)
             | Self::OfPlugin(_)
             | Self::Volumes(_)
+            | Self::Ledger(LedgerError::UpgradeHeld(_))
             | Self::Device(_) => Code::FailedPrecondition,
             Self::Provision(_) | Self::Restart { .. } | Self::Runtime(_) | Self::Ledger(_) => Code::Internal,
             Self::Ended => Code::Unavailable,

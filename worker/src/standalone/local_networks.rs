@@ -8,11 +8,14 @@ use crate::{
     network::{endpoints::describe, host_routes::around, members::NetworkLabel},
 };
 use ipnet::IpNet;
+use nix::ifaddrs::getifaddrs;
 use proto::{
-    model::{NetworkId, TaskState, Timestamp},
+    error_chain::Chain,
+    model::{NetworkId, NetworkKind, TaskState, Timestamp},
     wire::{self, CreateLocalNetworkRequest, IpamPool, LocalNetworkMember},
 };
 use std::collections::BTreeMap;
+use tracing::warn;
 use worker_core::{
     network::{
         Ipv4Subnet, OwnSubnets, Subnets,
@@ -42,7 +45,16 @@ impl StandaloneContainers {
             let _one_at_a_time = node.networks.lock_local();
             let known = node.networks.snapshot();
             cluster.extend(known.tables().iter().map(|(_, table)| IpNet::V4(table.info.ipv4.subnet)));
-            let surroundings = Surroundings { bridge, routes: around().collect(), cluster, pools };
+            let interfaces = getifaddrs().into_iter().flatten().map(|entry| entry.interface_name).collect();
+            let is_upgrade_held = node.ledger.is_upgrade_held();
+            let surroundings = Surroundings {
+                bridge,
+                routes: around().collect(),
+                cluster,
+                pools,
+                interfaces,
+                is_upgrade_held,
+            };
             let network = local::create(request, identity, &known.local, &surroundings)?;
             node.ledger.put_local_network(&network)?;
             node.networks.change_local(|networks| networks.insert(network.clone()));
@@ -53,6 +65,9 @@ impl StandaloneContainers {
         if let Err(fault) = ready {
             self.delete_network(network.id).await?;
             return Err(PlaceError::SetUp(fault.to_string()));
+        }
+        if network.spec.kind == NetworkKind::Bridge && network.bridge_name.is_none() {
+            warn!(network = %network.spec.name, "network has no Linux bridge: its subnet overlaps a host route, or an upgrade is not finalized");
         }
         self.emit_network("create", &label(&network), None);
         Ok(network.to_wire(Vec::new()))
@@ -106,7 +121,12 @@ impl StandaloneContainers {
             }
             Ok(network)
         };
-        blocking(delete).await
+        let network = blocking(delete).await?;
+        // At once, so that the next request can use its subnet and its name.
+        if let Err(error) = self.0.node.network.remove_bridge(id).await {
+            warn!(network = %id, error = %Chain(&error), "cannot remove bridge; retrying");
+        }
+        Ok(network)
     }
 }
 

@@ -15,6 +15,7 @@ use worker_core::{
     attached::{self, NetworkMembership},
     known::Known,
     network::{EndpointConfig, EndpointNetwork},
+    own_task::dns_name,
 };
 
 /// How long the managers may take to send a network's table after they granted a lease.
@@ -77,7 +78,7 @@ impl StandaloneContainers {
         task: &Task,
         networks: Vec<WantedAddress>,
     ) -> Result<Vec<NetworkAddress>, PlaceError> {
-        let (container_id, name) = (task.id.to_string(), task.spec.name.to_string());
+        let (container_id, name) = (task.id.to_string(), dns_name(task.id, &task.spec.name).to_string());
         let given = self.0.uplink.attach(AttachContainerRequest { container_id, name, networks }).await?;
         let address = |it: proto::wire::NetworkAddress| {
             Ok(NetworkAddress { network: it.network_id.parse()?, number: it.number })

@@ -8,7 +8,7 @@ use crate::{
 };
 use proto::{
     error_chain::Chain,
-    model::{PortProtocol, PublishedPort, Task},
+    model::{HostIp, PortProtocol, PublishedPort, Task},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +17,7 @@ use std::{
     sync::Arc,
 };
 use worker_core::{
-    network::{Opening, PortKey},
+    network::{HostPort, Opening, PortKey},
     own_task::{self, is_active, is_own},
 };
 
@@ -67,16 +67,23 @@ pub(super) async fn publish(
             }
         }
     }
-    if ports.iter().all(|port| port.published.is_some()) {
+    if ports.iter().all(|port| port.published.is_some() && port.host_ip.is_none()) {
         return Ok(ports);
     }
     let listeners = Listeners::of(node.network.host()).await.map_err(unknown)?;
     let ledger = node.ledger.clone();
     let tasks = blocking(move || ledger.tasks()).await?;
     let holds_ports = |task: &&Task| !task.status.state.is_terminal() && (!is_own(task) || is_active(task));
-    taken.extend(
-        tasks.iter().filter(holds_ports).flat_map(|task| host_ports(&task.spec)).map(|port| port.key()),
-    );
+    let others: Vec<_> = tasks.iter().filter(holds_ports).flat_map(|task| host_ports(&task.spec)).collect();
+    let fixed = || ports.iter().filter_map(|port| Some((PortKey::of(port)?, port.host_ip)));
+    let is_shared = |other: &HostPort| {
+        keys.contains(&other.key())
+            && fixed().any(|(key, host_ip)| key == other.key() && !HostIp::overlap(host_ip, other.host_ip))
+    };
+    if fixed().count() > keys.len() || others.iter().any(is_shared) {
+        node.ledger.require_latest_format("publishing one port number on several host addresses")?;
+    }
+    taken.extend(others.iter().map(HostPort::key));
     let is_free = |protocol, port| {
         let key = key(protocol, port);
         !taken.contains(&key) && listeners.check_free(Opening { key, host_ip: None }).is_ok()

@@ -13,7 +13,7 @@ use tracing::{debug, warn};
 use worker_core::{
     agent::LocalCommand,
     attached::{self, Unsettled},
-    own_task::{is_active, run_number},
+    own_task::{dns_name, is_active, run_number},
 };
 
 /// How long changes are batched before the leases are compared.
@@ -78,7 +78,8 @@ impl StandaloneContainers {
                 if networks.is_empty() {
                     continue;
                 }
-                let (container_id, name) = (task.id.to_string(), task.spec.name.to_string());
+                let (container_id, name) =
+                    (task.id.to_string(), dns_name(task.id, &task.spec.name).to_string());
                 if let Err(error) =
                     uplink.attach(AttachContainerRequest { container_id, name, networks }).await
                 {

@@ -157,6 +157,7 @@ impl node_local_server::NodeLocal for LocalService {
         description.hostname.clone_from(&self.node.config.hostname);
         description.volume_plugins = volumes::plugins(&self.node).await?;
         let mut info = InfoResponse {
+            debug: tracing::enabled!(tracing::Level::DEBUG),
             version: self.node.config.version.clone(),
             data_dir: self.node.config.data_dir.display().to_string(),
             description: Some((&description).into()),

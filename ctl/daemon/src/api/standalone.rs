@@ -50,18 +50,21 @@ pub async fn create(node: &Node, request: CreateContainerRequest) -> Result<Crea
         ContainerStdin::Once => Stdin::Once,
         ContainerStdin::Kept => Stdin::Kept,
     };
-    let CreateContainerRequest { spec, options, endpoints, remove_when_ended, .. } = request;
+    let CreateContainerRequest { spec, options, endpoints, remove_when_ended, without_init, .. } = request;
     let mut spec = spec.ok_or_else(|| Status::invalid_argument("a container spec is required"))?;
     let is_unnamed = spec.name.is_empty();
     if is_unnamed {
         spec.name = generated_name(0)?;
     }
-    let joins = joins(&mut spec, endpoints.into_iter().collect())?;
     let mut warnings = propagation_warnings(node, &spec);
+    let joins = joins(&mut spec, endpoints.into_iter().collect(), &mut warnings)?;
     warnings.extend(replace_default_runtime(node, &mut spec));
+    let mut defaults = node.config.container_defaults.clone();
+    defaults.no_new_privileges &= !sets_no_new_privileges(&spec);
     let mut request = container_request(spec, options.unwrap_or_default(), remove_when_ended)?;
     request.warnings.extend(warnings);
-    node.config.container_defaults.apply(&mut request.spec.task.container);
+    defaults.apply(&mut request.spec.task.container);
+    request.spec.task.container.init |= defaults.init && !without_init;
     let own = node.engine().await?.own().clone();
     let mut new = NewContainer { request, joins, remove_when_ended, stdin };
     let mut attempt = 1;
@@ -76,6 +79,13 @@ pub async fn create(node: &Node, request: CreateContainerRequest) -> Result<Crea
             Err(error) => return Err(status(error)),
         }
     }
+}
+
+/// A stored spec does not distinguish `no-new-privileges=false` from the default.
+fn sets_no_new_privileges(spec: &wire::ServiceSpec) -> bool {
+    let confinement =
+        spec.task.iter().flat_map(|task| &task.container).flat_map(|container| &container.confinement);
+    confinement.flat_map(|it| &it.security_opts).any(|option| option.starts_with("no-new-privileges"))
 }
 
 /// Warns of each explicit `rprivate` that the node replaces. A stored spec does not distinguish it from the default.
@@ -117,18 +127,19 @@ fn random_id() -> Result<TaskId, Status> {
     let mut bits = [0; 16];
     getrandom::fill(&mut bits)
         .map_err(|error| Status::internal(format!("cannot generate a random ID: {error}")))?;
-    Ok(TaskId::from_bits(u128::from_ne_bytes(bits)))
+    Ok(proto::container_id::generate(u128::from_ne_bytes(bits)))
 }
 
 /// Takes the networks out of a spec, where they have names instead of IDs, and adds those that only `endpoints` names.
 fn joins(
     spec: &mut wire::ServiceSpec,
     mut endpoints: BTreeMap<String, EndpointOptions>,
+    warnings: &mut Vec<String>,
 ) -> Result<Vec<Join>, Problems> {
     let (mut problems, mut joins) = (Problems::default(), Vec::new());
     for attachment in spec.task.as_mut().map(|task| take(&mut task.attachments)).unwrap_or_default() {
         let options = endpoints.remove(&attachment.network).unwrap_or_default();
-        joins.push(join(attachment, options, "--network-alias", &mut problems));
+        joins.push(join(attachment, options, "--network-alias", warnings, &mut problems));
     }
     let others = endpoints.into_iter().map(|(network, options)| Join {
         network,
@@ -143,9 +154,17 @@ fn join(
     attachment: NetworkAttachment,
     mut options: EndpointOptions,
     flag: &str,
+    warnings: &mut Vec<String>,
     problems: &mut Problems,
 ) -> Join {
-    let aliases = problems.take_all(flag, attachment.aliases.iter().map(|alias| alias.parse::<Alias>()));
+    // Compose sends the container's name as an alias. No DNS query can contain a label of that length.
+    let is_long_name = |alias: &&String| alias.parse::<Alias>().is_err() && Name::of_container(alias).is_ok();
+    let (long, aliases): (Vec<_>, Vec<_>) = attachment.aliases.iter().partition(is_long_name);
+    warnings.extend(
+        long.iter()
+            .map(|alias| format!("Alias {alias} does not resolve: a DNS label has at most 63 characters")),
+    );
+    let aliases = problems.take_all(flag, aliases.iter().map(|alias| alias.parse::<Alias>()));
     if options.ipv4_address.is_empty() {
         options.ipv4_address = attachment.ipv4_address;
     }
@@ -158,12 +177,17 @@ pub async fn connect(
     request: ConnectContainerRequest,
 ) -> Result<ConnectContainerResponse, Status> {
     let mut problems = Problems::default();
+    let mut warnings = Vec::new();
     let join = join(
         request.network.unwrap_or_default(),
         request.options.unwrap_or_default(),
         "--alias",
+        &mut warnings,
         &mut problems,
     );
+    warnings
+        .iter()
+        .for_each(|warning| tracing::warn!(container = request.container, warning, "network alias ignored"));
     let join = problems.finish(join)?;
     let connect = move |own: StandaloneContainers, task: Task| async move { own.connect(&task, join).await };
     apply(node, &request.container, Scope::Standalone, connect).await?;
@@ -234,7 +258,8 @@ pub async fn unpause(
 
 /// Renames a container.
 pub async fn rename(node: &Node, request: RenameContainerRequest) -> Result<RenameContainerResponse, Status> {
-    let name = request.name.strip_prefix('/').unwrap_or(&request.name).parse::<Name>().map_err(invalid)?;
+    let name =
+        Name::of_container(request.name.strip_prefix('/').unwrap_or(&request.name)).map_err(invalid)?;
     let rename = move |own: StandaloneContainers, task: Task| async move { own.rename(&task, name).await };
     apply(node, &request.container, Scope::WithServiceTasks, rename).await?;
     Ok(RenameContainerResponse {})

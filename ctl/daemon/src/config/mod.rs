@@ -68,6 +68,8 @@ pub struct DaemonConfig {
     pub container_defaults: ContainerDefaults,
     /// The configured IPv4 subnet of the network `bridge`.
     pub bridge_subnet: Option<Ipv4Subnet>,
+    /// The MTU of the network `bridge`, and the default of local bridge networks.
+    pub mtu: Option<u32>,
     /// The pools for the subnets of local networks; empty for the built-in ones.
     pub address_pools: Vec<AddressPool>,
     /// Where Prometheus finds figures, if anywhere. Whoever reaches it may read them.

@@ -88,7 +88,9 @@ fn advertise_addr(
     if !listen.ip().is_unspecified() {
         return Ok(listen);
     }
-    let own = own_addresses()?.into_iter().filter(|(_, addr)| !addr.is_loopback());
+    let own = own_addresses()?
+        .into_iter()
+        .filter(|(name, addr)| !addr.is_loopback() && !proto::host_interfaces::is_shoal_interface(name));
     let mut own: Vec<IpAddr> = own.map(|(_, addr)| addr).collect();
     // All nodes need the same family. A new cluster prefers IPv4.
     let is_preferred = |addr: &IpAddr| addr.is_ipv4() == toward.is_none_or(|manager| manager.is_ipv4());

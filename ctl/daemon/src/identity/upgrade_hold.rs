@@ -7,7 +7,8 @@ use proto::model::cluster::FEATURE_LEVEL;
 use std::{fs, io};
 use tracing::{info, warn};
 
-const FILE: &str = "upgrade-hold";
+/// The file's name in the identity directory.
+pub(crate) const FILE: &str = "upgrade-hold";
 
 /// The level that a node advertises while the file exists.
 #[derive(Debug)]

@@ -79,6 +79,7 @@ impl Agent {
         let node_id = membership.as_ref().map_or(engine_id, |membership| membership.node);
         let mut network = network_config(config, node_id, engine_id);
         network.wireguard_program.clone_from(&config.program);
+        network.mtu = config.mtu;
         // On outside a cluster, as in Docker.
         network.node_access.enabled = membership.as_ref().is_none_or(|membership| membership.node_access);
         // Also closed on a worker, which serves blobs there.
@@ -103,6 +104,7 @@ impl Agent {
             dns: config.dns.clone(),
             container_defaults: config.container_defaults.clone(),
             bridge_subnet: config.bridge_subnet,
+            upgrade_hold: Some(config.identity_dir().join(crate::identity::upgrade_hold::FILE)),
             is_daemon_start: !node.engine.has_run.load(Ordering::Relaxed),
         };
         let facilities = Facilities {

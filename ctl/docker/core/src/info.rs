@@ -215,7 +215,7 @@ impl Info {
             },
             cgroups,
             ipv4_forwarding: true,
-            debug: false,
+            debug: node.debug,
             system_time: times::rfc3339(now_ms),
             logging_driver: log_driver.name(),
             cgroup_driver: "cgroupfs",

@@ -23,7 +23,7 @@ mod tests {
         let networkd = |drop_in| manager(&RunningManager { manager: MANAGERS[1], drop_in });
         assert_eq!(
             networkd(None).remedy,
-            "mkdir -p -m 755 /etc/systemd/network && printf '%s\\n' '[Match]' 'Name=sh????????u sh????????m' '[Link]' \
+            "mkdir -p -m 755 /etc/systemd/network && printf '%s\\n' '[Match]' 'Name=sh????????u sh????????m sh????????b' '[Link]' \
              'Unmanaged=yes' | install -m 644 /dev/stdin /etc/systemd/network/00-shoal.network && networkctl reload"
         );
         assert_eq!(networkd(Some("/etc/systemd/network/00-shoal.network".into())).state, State::Ok);

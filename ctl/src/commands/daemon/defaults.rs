@@ -25,6 +25,13 @@ pub(crate) fn first_host(subnet: Ipv4Net) -> Ipv4Net {
     subnet.hosts().next().map_or(subnet, |first| Ipv4Net::new_assert(first, subnet.prefix_len()))
 }
 
+/// Parses `--mtu`. The network `bridge` has IPv6, which sets the minimum.
+pub(crate) fn mtu(bytes: u32) -> Result<u32, String> {
+    Some(bytes)
+        .filter(|bytes| (1280..=65_535).contains(bytes))
+        .ok_or_else(|| format!("{bytes} is out of range: use 1280 to 65535"))
+}
+
 pub(super) fn containers(
     ulimits: &[String],
     shm_size: Option<String>,
@@ -40,5 +47,6 @@ pub(super) fn containers(
     ContainerDefaults {
         ulimits: problems.take_all("--default-ulimit", ulimits.iter().map(|text| text.parse())),
         shm_bytes,
+        ..Default::default()
     }
 }

@@ -12,12 +12,12 @@ pub use update::updated;
 use super::container;
 use crate::{
     model::{
-        Problems, ServiceSpec, TaskNetwork, field_path as field,
+        Name, Problems, ServiceSpec, TaskNetwork, field_path as field,
         standalone::{ContainerOptions, ContainerRestartPolicy},
     },
     wire,
 };
-use std::mem::take;
+use std::mem::{replace, take};
 
 /// A validated request for a standalone container.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,7 +39,8 @@ pub fn container_request(
     auto_remove: bool,
 ) -> Result<ContainerRequest, Problems> {
     let (mut problems, mut warnings) = (Problems::default(), Vec::new());
-    // Services have stricter rules for these two.
+    // Services have stricter rules for the name, the ports and the environment.
+    let name = problems.take(field::NAME, Name::of_container(&replace(&mut spec.name, "unnamed".to_owned())));
     let ports = ports::requested(&take(&mut spec.ports), &mut problems);
     let container = spec.task.as_mut().and_then(|task| task.container.as_mut());
     let env = container.map(|container| take(&mut container.env)).unwrap_or_default();
@@ -51,6 +52,7 @@ pub fn container_request(
         Err(Problems(first)) => return Err(Problems([first, problems.0].concat())),
     };
     (spec.ports, spec.task.container.env) = (ports, env);
+    spec.name = name.unwrap_or(spec.name);
     check_conflicts(&spec, &options, &references, &mut problems);
     check_reservation(&spec, &mut problems);
     if spec.task.container.kernel.is_some() {

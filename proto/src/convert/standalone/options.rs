@@ -233,7 +233,7 @@ fn paths(option: Field, list: wire::PathList, problems: &mut Problems) -> Vec<St
 
 /// Parses `CONTAINER[:ALIAS]`, or the form that Docker's `inspect` shows, `/CONTAINER:/SELF/ALIAS`.
 pub(super) fn link(text: &str) -> Result<LinkRequest, String> {
-    let (container, alias) = text.split_once(':').unwrap_or((text, text));
+    let (container, alias) = text.split_once(':').unwrap_or((text, crate::container_id::task_id(text)));
     let (container, alias) =
         (container.trim_start_matches('/'), alias.rsplit('/').next().unwrap_or_default());
     match alias.parse::<Alias>() {

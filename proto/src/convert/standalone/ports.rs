@@ -3,7 +3,7 @@
 use crate::{
     convert::{bounds::shown, port},
     model::{
-        PortMode, PortTraffic, Problems, PublishedPort,
+        HostIp, PortMode, PortTraffic, Problems, PublishedPort,
         field_path::{self as field, Field},
         standalone::parse_exposed_port,
     },
@@ -24,8 +24,12 @@ pub(super) fn requested(wires: &[wire::PublishedPort], problems: &mut Problems) 
         let wire = wire::PublishedPort { mode: wire::published_port::Mode::Ingress.into(), ..wire.clone() };
         let Some(port) = port::port(OPTION, &wire, problems) else { continue };
         let port = PublishedPort { mode: PortMode::Host, traffic: PortTraffic::default(), ..port };
-        let is_same =
-            |known: &PublishedPort| (known.protocol, known.published) == (port.protocol, port.published);
+        let can_merge =
+            |known: &PublishedPort| known.target == port.target && is_wildcard(known) && is_wildcard(&port);
+        let is_same = |known: &PublishedPort| {
+            (known.protocol, known.published) == (port.protocol, port.published)
+                && (HostIp::overlap(known.host_ip, port.host_ip) || can_merge(known))
+        };
         let Some((number, index)) = port.published.zip(ports.iter().position(is_same)) else {
             ports.push(port);
             continue;
@@ -34,10 +38,10 @@ pub(super) fn requested(wires: &[wire::PublishedPort], problems: &mut Problems) 
         if *known == port {
             continue;
         }
-        if known.target == port.target && is_wildcard(known) && is_wildcard(&port) {
+        if can_merge(known) {
             known.host_ip = None;
         } else {
-            let advice = "a host port can have one target and one host IP or subnet";
+            let advice = "use host IPs that do not overlap, or another port";
             problems.add(OPTION, format!("port {number}/{} is published twice: {advice}", port.protocol));
         }
     }

@@ -90,3 +90,22 @@ proptest! {
         prop_assert!(!options::volumes_from(&text).is_ok_and(|from| from.container.is_empty()));
     }
 }
+
+#[test]
+fn a_port_can_repeat_on_host_addresses_that_do_not_overlap() {
+    let count = |other: &str| {
+        let spec = spec(wire::TaskNetwork::Node, &[("192.0.2.1", 81, 80), (other, 81, 82)]);
+        container_request(spec, Default::default(), false).ok().map(|request| request.spec.ports.len())
+    };
+    assert_eq!(["127.0.0.1", "::", "192.0.2.0/24", ""].map(count), [Some(2), Some(2), None, None]);
+}
+
+#[test]
+fn a_container_can_have_a_longer_name_than_a_service() {
+    let named = |length| wire::ServiceSpec { name: "a".repeat(length), ..spec(wire::TaskNetwork::Node, &[]) };
+    let name = container_request(named(253), Default::default(), false).unwrap().spec.name;
+    assert_eq!(serde_json::from_value::<Name>("a".repeat(253).into()).unwrap(), name);
+    assert!(name.as_str().parse::<Name>().is_err());
+    let error = container_request(named(254), Default::default(), false).unwrap_err().to_string();
+    assert!(error.contains("at most 253 characters"), "{error}");
+}

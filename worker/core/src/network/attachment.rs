@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use super::bridge::BridgePort;
+
 /// An address on a container's link, with the gateway all its traffic takes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InterfaceAddress {
@@ -51,7 +53,7 @@ pub struct Attachment {
     pub task: String,
     /// The file the container's namespace is bound to.
     pub netns: PathBuf,
-    /// The addresses of `eth0`; empty for a namespace that has a loopback only.
+    /// Its addresses in the node-local network, which is then `eth0`.
     pub addresses: Vec<InterfaceAddress>,
     /// What `eth0` leads to besides.
     #[serde(default)]
@@ -63,6 +65,9 @@ pub struct Attachment {
     /// networks. Published TCP ports lead to the first. Empty for service tasks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routed: Vec<Ipv4Addr>,
+    /// Its interfaces in Linux bridges.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bridges: Vec<BridgePort>,
 }
 
 impl Attachment {
@@ -83,9 +88,25 @@ impl Attachment {
         others.map(|address| (IpAddr::V4(*address), IpAddr::V4(next_hop))).collect()
     }
 
-    /// Tells whether the container reaches anything outside of the cluster.
+    /// Returns the addresses whose gateways are the default routes, and which receive published ports: those in the node-local
+    /// network, or else the first of each family in a bridge that is not internal.
+    pub fn external_addresses(&self) -> Vec<InterfaceAddress> {
+        if !self.addresses.is_empty() {
+            return self.addresses.clone();
+        }
+        let bridged = || self.bridges.iter().filter(|port| !port.internal).flat_map(|port| &port.addresses);
+        let first = |is_ipv4| bridged().find(|held| held.address.is_ipv4() == is_ipv4).cloned();
+        [true, false].into_iter().filter_map(first).collect()
+    }
+
+    /// Whether the host has a route to the interface that receives published ports.
+    pub(super) fn has_host_route(&self) -> bool {
+        !self.routed.is_empty() || (self.addresses.is_empty() && !self.bridges.is_empty())
+    }
+
+    /// Whether the container reaches anything outside of the cluster.
     pub fn has_way_out(&self) -> bool {
-        !self.addresses.is_empty() || self.has_other_way_out
+        !self.external_addresses().is_empty() || self.has_other_way_out
     }
 
     /// Returns the container's IPv4 address.

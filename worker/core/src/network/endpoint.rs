@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
+use proto::container_id::task_id;
 use proto::model::{
     Alias, MacAddress, NetworkId, Problems, Task, TaskNetwork,
     field_path::{self as field, Field},
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::attachment::Attachment;
 use crate::known::Known;
+use crate::oci_spec::standalone::default_hostname;
 
 /// The name and the ID of the predefined bridge network.
 pub const BRIDGE: &str = "bridge";
@@ -220,7 +222,10 @@ fn optional<T: FromStr<Err: Display>>(option: Field, text: &str, problems: &mut 
 fn parse_link(text: &str) -> Result<EndpointLink, String> {
     let (container, alias) = text.split_once(':').unwrap_or((text, text));
     let name = |path: &str| {
-        let parsed = path.rsplit('/').next().unwrap_or_default().parse::<Alias>();
+        let name = path.rsplit('/').next().unwrap_or_default();
+        // Of a container's ID, only the short form is a DNS name.
+        let id = task_id(name).parse().ok().filter(|_| task_id(name) != name);
+        let parsed = id.map_or(name.to_owned(), default_hostname).parse::<Alias>();
         parsed.map_err(|_| format!("invalid link `{}`: expected CONTAINER[:ALIAS]", text.escape_debug()))
     };
     Ok(EndpointLink { container: name(container)?, alias: name(alias)? })

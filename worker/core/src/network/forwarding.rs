@@ -11,8 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::guard::Guard;
 
-/// The value with which Shoal enables a sysctl. Not 2, which once had a meaning for IPv6 and is still found in use.
-pub const OWN: &str = "3";
+pub use proto::host_interfaces::OWN_SYSCTL_VALUE as OWN;
 
 /// The global IPv4 switch, below `/proc/sys/net`. Changing it overwrites the setting of every interface.
 pub const GLOBAL_IPV4: &str = "ipv4/ip_forward";

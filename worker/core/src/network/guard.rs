@@ -20,6 +20,11 @@ impl Guard {
         LINK_GROUP + u32::from(self.ipv4) + 2 * u32::from(self.ipv6)
     }
 
+    /// Renders the link groups of all uplinks and bridges as an nftables range.
+    pub(super) fn link_groups() -> String {
+        format!("{LINK_GROUP}-{}", Self { ipv4: true, ipv6: true }.link_group())
+    }
+
     /// Returns the guard a link group records; `None` when the link is no daemon's uplink.
     pub fn of_link_group(group: u32) -> Option<Self> {
         let bits = group.checked_sub(LINK_GROUP).filter(|bits| *bits < 4)?;

@@ -16,7 +16,7 @@ impl Ruleset {
             format!("iifname != {uplink:?} accept"),
             // A rejection of what belongs to no connection would end the connection it pretends to be of.
             "ct state invalid drop".to_owned(),
-            format!("ip daddr {} accept", self.uplink.host_ipv4()),
+            format!("ip saddr {} ip daddr {} accept", self.uplink.sandbox_ipv4(), self.uplink.host_ipv4()),
         ];
         if self.subnets.ipv6.is_some() {
             rules.push(format!("ip6 daddr {} accept", self.uplink.host_ipv6()));
@@ -45,13 +45,14 @@ impl Ruleset {
     pub(super) fn reach_rules(&self) -> Vec<String> {
         let reject = "reject with icmpx admin-prohibited";
         let (siblings, host) = (groups_with(SIBLINGS_BIT), groups_with(HOST_BIT));
-        let (host_address, routed) = (self.uplink.host_ipv4(), groups_with(ROUTED_BIT));
+        let routed = groups_with(ROUTED_BIT);
         let mut rules = vec![
             // It is not translated, and has neither direction nor state that the rules below could go by.
             "ct state invalid drop".to_owned(),
             // Its first packet came past the rules below.
             "ct state established accept".to_owned(),
-            format!("iifname {SANDBOX_UPLINK:?} ip saddr {host_address} meta oifgroup {routed} accept"),
+            // The host forwards only published ports of other machines to the uplink.
+            format!("iifname {SANDBOX_UPLINK:?} meta nfproto ipv4 meta oifgroup {routed} accept"),
             format!("iifname {SANDBOX_UPLINK:?} ct state new ct status & dnat == 0 drop"),
             // The routes to addresses in local networks are for the host only.
             format!(
@@ -64,6 +65,8 @@ impl Ruleset {
             format!("iifname {CONTAINER_LINKS:?} oifname {CONTAINER_LINKS:?} {reject}"),
             // After masquerading, other nodes would accept it as overlay traffic. WireGuard authenticates, so its port stays open.
             format!("iifname {CONTAINER_LINKS:?} udp dport {} drop", self.vxlan_port),
+            // The host filters connections to the gateway.
+            format!("iifname {CONTAINER_LINKS:?} ct status dnat accept"),
         ];
         let ends = [format!("ip daddr {}", self.uplink.host_ipv4())]
             .into_iter()

@@ -1,21 +1,26 @@
 //! What each task of this node holds of its network: a namespace, addresses, published ports. Never two owners.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
+use proto::model::HostIp;
+
 use super::addressing::Subnets;
 use super::attachment::{Access, Attachment};
+use super::bridge::BridgePort;
 use super::lease::LeasePool;
 use super::names::{NameError, TaskShort};
-use super::ports::{Forward, HostPort, PortChange, PortKey, Protocol};
+use super::port_paths::{PortPaths, Relay, can_share};
+use super::ports::{Forward, HostPort, PortChange, PortKey};
 use super::refusal::LedgerError;
 
 #[derive(Debug, Clone)]
 struct Holding {
     attachment: Attachment,
     number: Option<u32>,
-    forwards: BTreeMap<PortKey, Forward>,
+    ports: PortPaths,
+    ipv4_only: BTreeSet<PortKey>,
 }
 
 /// The holdings of all tasks on this node.
@@ -54,6 +59,7 @@ impl Ledger {
             access,
             has_other_way_out: false,
             routed: Vec::new(),
+            bridges: Vec::new(),
         };
         self.hold(short, attachment.clone(), Some(number));
         Ok(attachment)
@@ -80,6 +86,7 @@ impl Ledger {
             access: Access::default(),
             has_other_way_out,
             routed: Vec::new(),
+            bridges: Vec::new(),
         };
         self.hold(short, attachment.clone(), None);
         Ok(attachment)
@@ -113,6 +120,20 @@ impl Ledger {
         Ok(held.attachment.clone())
     }
 
+    /// Sets [`Attachment::bridges`]. Published ports follow when they are set again.
+    pub fn set_bridge_ports(
+        &mut self,
+        task: &str,
+        mut ports: Vec<BridgePort>,
+    ) -> Result<Attachment, LedgerError> {
+        for port in &mut ports {
+            port.addresses.retain(|held| held.address.is_ipv4() || self.subnets.ipv6.is_some());
+        }
+        let held = self.holding_mut(task)?;
+        held.attachment.bridges = ports;
+        Ok(held.attachment.clone())
+    }
+
     /// Takes over what a task held before the daemon restarted; refuses an address or port that has an owner.
     pub fn adopt(&mut self, attachment: &Attachment, ports: &[HostPort]) -> Result<(), LedgerError> {
         let task = &attachment.task;
@@ -131,17 +152,36 @@ impl Ledger {
 
     /// Compares the ports a task publishes with those it wants to; changes nothing.
     pub fn plan_ports(&self, task: &str, ports: &[HostPort]) -> Result<PortChange, LedgerError> {
-        let (_, held, wanted) = self.wanted_forwards(task, ports)?;
-        Ok(PortChange::between(&held.forwards, &wanted))
+        let (held, wanted) = self.wanted_paths(task, ports)?;
+        Ok(PortChange::between(&held.ports.sandbox, &wanted.sandbox))
     }
 
     /// Notes that a task now publishes these ports.
     pub fn set_ports(&mut self, task: &str, ports: &[HostPort]) -> Result<(), LedgerError> {
-        let (short, _, wanted) = self.wanted_forwards(task, ports)?;
-        if let Some(held) = self.holdings.get_mut(&short) {
-            held.forwards = wanted;
-        }
+        let (_, wanted) = self.wanted_paths(task, ports)?;
+        self.holding_mut(task)?.ports = wanted;
         Ok(())
+    }
+
+    /// Sets the container's ports at which only IPv4 sockets listen, and returns the ports to publish again.
+    pub fn set_ipv4_only(
+        &mut self,
+        task: &str,
+        targets: BTreeSet<PortKey>,
+    ) -> Result<Vec<HostPort>, LedgerError> {
+        let held = self.holding_mut(task)?;
+        held.ipv4_only = targets;
+        Ok(held.ports.requested.values().flatten().copied().collect())
+    }
+
+    /// Returns the container's ports whose IPv6 clients can take either DNAT or a relay.
+    pub fn dual_stack_targets(&self, task: &str) -> BTreeSet<PortKey> {
+        let has_ipv6 =
+            |held: &&Holding| held.attachment.external_addresses().iter().any(|it| it.address.is_ipv6());
+        let relays = self.holding(task).filter(has_ipv6).into_iter().flat_map(|held| &held.ports.relays);
+        relays
+            .filter_map(|it| Some(PortKey { protocol: it.protocol, port: it.target.port().try_into().ok()? }))
+            .collect()
     }
 
     /// Releases all a task holds; nothing happens when it holds nothing.
@@ -163,20 +203,35 @@ impl Ledger {
 
     /// Returns what one task holds.
     pub fn attachment(&self, task: &str) -> Option<&Attachment> {
-        let short = TaskShort::of(task).ok()?;
-        let held = &self.holdings.get(&short)?.attachment;
-        (held.task == task).then_some(held)
+        self.holding(task).map(|held| &held.attachment)
     }
 
     /// Whether a task has published ports.
     pub fn has_published_ports(&self, task: &str) -> bool {
-        let held = TaskShort::of(task).ok().and_then(|short| self.holdings.get(&short));
-        held.is_some_and(|held| held.attachment.task == task && !held.forwards.is_empty())
+        self.holding(task).is_some_and(|held| !held.ports.requested.is_empty())
     }
 
-    /// Returns every published port of the node.
+    /// Returns the published ports that the sandbox forwards.
     pub fn forwards(&self) -> Vec<&Forward> {
-        self.holdings.values().flat_map(|held| held.forwards.values()).collect()
+        self.holdings.values().flat_map(|held| held.ports.sandbox.values()).collect()
+    }
+
+    /// Returns the published ports that the host translates to a container's address.
+    pub fn direct_forwards(&self) -> Vec<Forward> {
+        self.holdings.values().flat_map(|held| held.ports.direct.clone()).collect()
+    }
+
+    /// Returns the relays for IPv6 clients.
+    pub fn relays(&self) -> BTreeSet<Relay> {
+        let relays = self.holdings.values().flat_map(|held| &held.ports.relays);
+        relays.copied().filter(|_| self.subnets.ipv6.is_some()).collect()
+    }
+
+    /// Returns the addresses in bridges that can reach `host-gateway`.
+    pub fn host_access(&self) -> Vec<IpAddr> {
+        let ports =
+            self.attachments().flat_map(|attachment| &attachment.bridges).filter(|port| port.host_access);
+        ports.flat_map(|port| &port.addresses).map(|held| held.address).collect()
     }
 
     fn lease(&mut self, task: &str) -> Result<u32, LedgerError> {
@@ -224,50 +279,44 @@ impl Ledger {
     }
 
     fn hold(&mut self, short: TaskShort, attachment: Attachment, number: Option<u32>) {
-        self.holdings.insert(short, Holding { attachment, number, forwards: BTreeMap::new() });
+        self.holdings.insert(
+            short,
+            Holding { attachment, number, ports: PortPaths::default(), ipv4_only: BTreeSet::new() },
+        );
     }
 
-    fn wanted_forwards(
-        &self,
-        task: &str,
-        ports: &[HostPort],
-    ) -> Result<(TaskShort, &Holding, BTreeMap<PortKey, Forward>), LedgerError> {
-        let short = TaskShort::of(task)?;
-        let unknown = || LedgerError::Unknown { task: task.to_owned() };
-        let held = self.held_by(task, &short)?.ok_or_else(unknown)?;
-        if held.number.is_none() && !ports.is_empty() {
+    fn wanted_paths(&self, task: &str, ports: &[HostPort]) -> Result<(&Holding, PortPaths), LedgerError> {
+        let held = self.holding(task).ok_or_else(|| LedgerError::Unknown { task: task.to_owned() })?;
+        if held.attachment.external_addresses().is_empty() && !ports.is_empty() {
             return Err(LedgerError::Unreachable { task: task.to_owned() });
         }
-        let mut wanted = BTreeMap::new();
+        let mut wanted = PortPaths::default();
         for port in ports {
-            let key = port.key();
-            if let Some(holder) = self.publisher_besides(&short, &key) {
-                return Err(LedgerError::PortTaken { task: task.to_owned(), port: key, holder });
+            let (key, mut is_shared) = (port.key(), false);
+            for other in self.holdings.values() {
+                let is_self = other.attachment.task == task;
+                let paths = if is_self { &wanted } else { &other.ports };
+                let Some(bindings) = paths.requested.get(&key) else { continue };
+                // The rule is symmetric, so that containers can be adopted in any order.
+                is_shared = can_share(port, &held.attachment)
+                    && bindings.iter().all(|it| {
+                        can_share(it, &other.attachment) && !HostIp::overlap(it.host_ip, port.host_ip)
+                    });
+                let (task, holder) = (task.to_owned(), other.attachment.task.clone());
+                match (is_shared, is_self) {
+                    (true, _) => {}
+                    (false, true) => return Err(LedgerError::PortTwice { task, port: key }),
+                    (false, false) => return Err(LedgerError::PortTaken { task, port: key, holder }),
+                }
             }
-            if wanted.insert(key, forward(port, &held.attachment)).is_some() {
-                return Err(LedgerError::PortTwice { task: task.to_owned(), port: key });
-            }
+            wanted.add(port, &held.attachment, is_shared, &held.ipv4_only);
         }
-        Ok((short, held, wanted))
+        Ok((held, wanted))
     }
 
-    fn publisher_besides(&self, short: &TaskShort, key: &PortKey) -> Option<String> {
-        let other =
-            |(holder, held): &(&TaskShort, &Holding)| *holder != short && held.forwards.contains_key(key);
-        self.holdings.iter().find(other).map(|(_, held)| held.attachment.task.clone())
+    fn holding(&self, task: &str) -> Option<&Holding> {
+        self.holdings.get(&TaskShort::of(task).ok()?).filter(|held| held.attachment.task == task)
     }
-}
-
-/// Leads a port to a container. TCP goes to its first routed address, so that a server which binds to the address of its
-/// host name is reached. Other protocols stay on `eth0`, because their replies have the address of `eth0` as their source.
-fn forward(port: &HostPort, attachment: &Attachment) -> Forward {
-    let mut forward = Forward::new(port, &attachment.addresses);
-    if let Some(address) = attachment.routed.first().filter(|_| port.protocol == Protocol::Tcp) {
-        for target in forward.targets.iter_mut().filter(|target| target.is_ipv4()) {
-            target.set_ip(IpAddr::V4(*address));
-        }
-    }
-    forward
 }
 
 #[cfg(test)]

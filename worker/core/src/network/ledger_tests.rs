@@ -100,7 +100,7 @@ fn a_published_port_has_one_owner_until_it_is_released() {
     let refused = ledger.plan_ports("api", &[tcp(80, 9090)]).unwrap_err();
     assert_eq!(
         refused.to_string(),
-        "task api cannot publish 80/tcp: task web already publishes it on this node"
+        "task api cannot publish 80/tcp: port is already allocated to task web; stop it, or use another port"
     );
     ledger.release("web").unwrap();
     assert_eq!(ledger.plan_ports("api", &[tcp(80, 9090)]).unwrap().add.len(), 1);
@@ -137,4 +137,24 @@ fn a_task_with_a_loopback_only_publishes_nothing() {
     assert!(matches!(ledger.plan_ports("job", &[tcp(80, 80)]), Err(LedgerError::Unreachable { .. })));
     assert!(matches!(ledger.attach("job", dir(), Access::SIBLINGS), Err(LedgerError::OtherKind { .. })));
     assert!(ledger.plan_ports("job", &[]).unwrap().is_empty());
+}
+
+#[test]
+fn standalone_containers_share_a_port_number_on_different_addresses() {
+    let at = |address: &str| HostPort { host_ip: address.parse().ok(), ..tcp(80, 80) };
+    let mut ledger = ledger();
+    for name in ["inner", "outer", "task"] {
+        let address = ledger.attach(name, dir(), Access::SIBLINGS).unwrap().ipv4();
+        ledger.set_routed(name, address.filter(|_| name != "task").into_iter().collect()).unwrap();
+    }
+    ledger.set_ports("inner", &[at("127.0.0.1")]).unwrap();
+    for (name, address) in [("outer", ""), ("outer", "127.0.0.0/8"), ("task", "192.0.2.1")] {
+        assert!(
+            matches!(ledger.set_ports(name, &[at(address)]), Err(LedgerError::PortTaken { .. })),
+            "{name} {address}"
+        );
+    }
+    ledger.set_ports("outer", &[at("192.0.2.1")]).unwrap();
+    assert_eq!(ledger.forwards()[0].targets, ["10.0.0.2:80".parse().unwrap()]);
+    assert_eq!(ledger.direct_forwards()[0].targets, ["10.0.0.3:80".parse().unwrap()]);
 }

@@ -10,6 +10,8 @@
 //! | [`subnet`], [`addressing`] | which addresses containers have |
 //! | [`choice`] | which subnets the node's own containers have |
 //! | [`local`] | subnets, addresses and DNS names of user-defined local networks |
+//! | `bridge`, `bridge_rules` | the Linux bridges of local networks, and their isolation |
+//! | `port_paths`, `direct_dnat` | which published ports bypass the sandbox |
 //! | [`endpoint`] | a container's stored configuration in each network |
 //! | [`uplink`] | which link addresses join the sandbox to the host |
 //! | [`lease`] | which host number a task gets |
@@ -26,8 +28,11 @@
 
 pub mod addressing;
 pub mod attachment;
+mod bridge;
+mod bridge_rules;
 pub mod choice;
 pub mod conntrack_query;
+mod direct_dnat;
 pub mod endpoint;
 pub mod flow;
 pub mod forwarding;
@@ -40,6 +45,7 @@ pub mod names;
 pub(crate) mod nft_table;
 pub mod node_access;
 pub(crate) mod port_dnat;
+mod port_paths;
 pub mod ports;
 pub mod refusal;
 mod reply_route;
@@ -50,6 +56,7 @@ pub mod wiring;
 
 pub use addressing::Subnets;
 pub use attachment::{Access, Attachment, InterfaceAddress};
+pub use bridge::{Bridge, BridgePort};
 pub use choice::OwnSubnets;
 pub use conntrack_query::ConntrackQuery;
 pub use endpoint::{EndpointConfig, EndpointLink, EndpointNetwork};
@@ -59,6 +66,7 @@ pub use guard::Guard;
 pub use ledger::Ledger;
 pub use names::{NameError, NodeShort, TaskShort};
 pub use node_access::NodeAccess;
+pub use port_paths::Relay;
 pub use ports::{Forward, HostPort, Opening, PortChange, PortKey, Protocol};
 pub use refusal::LedgerError;
 pub use ruleset::Ruleset;

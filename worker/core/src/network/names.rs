@@ -28,6 +28,9 @@ pub const CONTAINER_LINK: &str = "eth0";
 /// The first of the four link groups that uplinks of all daemons on a host carry; the offset holds [`super::Guard`]'s bits.
 pub const LINK_GROUP: u32 = 0x7368_6f00;
 
+/// The link group of the host's ends of bridge ports.
+pub const BRIDGE_PORT_GROUP: u32 = LINK_GROUP + 0x80;
+
 /// An id that cannot be made part of a kernel name.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum NameError {

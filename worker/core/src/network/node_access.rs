@@ -1,7 +1,7 @@
 //! Rules for connections from containers to their own node's addresses.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::nft_table::Table;
 use super::uplink::IPV6_BASE;
@@ -20,9 +20,9 @@ pub struct NodeAccess {
 
 impl NodeAccess {
     /// Adds the chain to the host's table, if access is enabled.
-    pub(super) fn add_chain(&self, table: &mut Table, ipv6: bool) {
+    pub(super) fn add_chain(&self, table: &mut Table, uplink: Ipv4Addr, ipv6: bool) {
         if self.enabled {
-            table.chain(CHAIN, None, &self.rules(ipv6));
+            table.chain(CHAIN, None, &self.rules(uplink, ipv6));
         }
     }
 
@@ -31,14 +31,16 @@ impl NodeAccess {
         self.enabled.then(|| format!("ct direction original jump {CHAIN}"))
     }
 
-    fn rules(&self, ipv6: bool) -> Vec<String> {
+    fn rules(&self, uplink: Ipv4Addr, ipv6: bool) -> Vec<String> {
+        let mut rules: Vec<String> = self.daemon_listeners.iter().filter_map(listener_rule).collect();
+        // The sandbox translates its gateway to this address.
+        rules.push(format!("ip daddr {uplink} accept"));
         // These are private to the node: loopback, link-local addresses, and the host's side of every sandbox link.
-        let mut rules = vec!["ip daddr { 127.0.0.0/8, 169.254.0.0/16 } return".to_owned()];
+        rules.push("ip daddr { 127.0.0.0/8, 169.254.0.0/16 } return".to_owned());
         if ipv6 {
             let [a, b, c] = IPV6_BASE;
             rules.push(format!("ip6 daddr {{ ::1, fe80::/10, {a:x}:{b:x}:{c:x}::/48 }} return"));
         }
-        rules.extend(self.daemon_listeners.iter().filter_map(listener_rule));
         // Excludes broadcasts.
         rules.push("fib daddr type local accept".to_owned());
         rules

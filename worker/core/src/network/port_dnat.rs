@@ -112,6 +112,12 @@ impl PortDnat<'_> {
         reply_route::add_chains(table, self.link, self.addresses, self.ipv6);
     }
 
+    /// Returns the IPv4 rules for a destination that stands for the host, without being one of its addresses.
+    pub(super) fn alias_rules(&self) -> [String; 2] {
+        [Set::Everywhere, Set::AtIpv4]
+            .map(|set| format!("{} dnat ip to {}", set.lookup(), self.addresses.sandbox_ipv4()))
+    }
+
     /// Adds a statement that publishes a port.
     pub fn put_in(&self, script: &mut String, opening: &Opening) {
         self.statement(script, "add", opening);

@@ -68,7 +68,12 @@ pub struct HostPort {
 }
 
 impl HostPort {
-    /// Returns what no two published ports of a host may share.
+    /// Returns the container's port.
+    pub fn target_key(&self) -> PortKey {
+        PortKey { protocol: self.protocol, port: self.target }
+    }
+
+    /// Returns the host's port.
     pub fn key(&self) -> PortKey {
         PortKey { protocol: self.protocol, port: self.published }
     }
@@ -130,6 +135,11 @@ impl Forward {
         let target = |held: &InterfaceAddress| SocketAddr::new(held.address, port.target.get());
         let targets = addresses.iter().map(target).collect();
         Self { key: port.key(), host_ip: port.host_ip, targets }
+    }
+
+    /// Renders the nftables map element for one of its targets.
+    pub(super) fn element(&self, target: SocketAddr) -> String {
+        format!("{} . {} : {} . {}", self.key.protocol, self.key.port, target.ip(), target.port())
     }
 
     /// Returns the host's side of it.

@@ -73,8 +73,10 @@ pub enum LedgerError {
         /// The task that asked.
         task: String,
     },
-    /// Another task publishes the port.
-    #[error("task {task} cannot publish {port}: task {holder} already publishes it on this node")]
+    /// Another task publishes the port. Docker's clients match "port is already allocated".
+    #[error(
+        "task {task} cannot publish {port}: port is already allocated to task {holder}; stop it, or use another port"
+    )]
     PortTaken {
         /// The task that asked.
         task: String,

@@ -3,12 +3,18 @@
 //! Both tables have the same name in different namespaces. A whole table replaces what was there in one transaction, so
 //! packets meet either the old or the new one; connections that are under way live in conntrack and are not touched.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::net::IpAddr;
+
+use proto::model::NetworkId;
 
 use super::addressing::Subnets;
+use super::attachment::{ROUTED_BIT, groups_with};
+use super::bridge::Bridge;
 use super::forwarding::Exempt;
 use super::guard::Guard;
-use super::names::{LINK_GROUP, NodeShort, SANDBOX_UPLINK};
+use super::names::{NodeShort, SANDBOX_UPLINK};
 use super::nft_table::Table;
 use super::node_access::NodeAccess;
 use super::port_dnat::PortDnat;
@@ -16,7 +22,7 @@ use super::ports::{Forward, Opening, PortChange};
 use super::uplink::UplinkAddresses;
 use crate::macvlan::VLAN_GROUP;
 
-/// Everything the rules of one node depend on besides the published ports.
+/// Everything the rules of one node depend on besides the ports that the sandbox forwards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ruleset {
     /// Whose names the table and the uplink carry.
@@ -35,6 +41,12 @@ pub struct Ruleset {
     pub vxlan_port: u16,
     /// Whether VXLAN runs inside WireGuard, so that the host sees none of it.
     pub is_encrypted: bool,
+    /// The Linux bridges of local networks.
+    pub bridges: BTreeMap<NetworkId, Bridge>,
+    /// The addresses in those bridges that can reach `host-gateway`.
+    pub host_access: Vec<IpAddr>,
+    /// The published ports that the host translates to a container's address.
+    pub direct: Vec<Forward>,
 }
 
 impl Ruleset {
@@ -60,12 +72,14 @@ impl Ruleset {
                 format!("ct state new ct status & dnat == 0 oifname {uplink:?} drop"),
             ],
         );
-        self.node_access.add_chain(&mut table, self.subnets.ipv6.is_some());
+        self.node_access.add_chain(&mut table, self.uplink.host_ipv4(), self.subnets.ipv6.is_some());
         table.chain(
             "input",
             Some("type filter hook input priority filter; policy accept;"),
             &self.input_rules(),
         );
+        self.add_bridge_chains(&mut table);
+        self.add_direct_dnat(&mut table);
         // WireGuard may have the same port. It has one flow per peer, and a stateful firewall needs that tracked.
         if !self.is_encrypted {
             self.add_vxlan_notrack(&mut table);
@@ -88,8 +102,17 @@ impl Ruleset {
             "iifname {SANDBOX_UPLINK:?} ip daddr {} meta l4proto {{ tcp, udp, sctp }} dnat ip to meta l4proto . th dport map @published4",
             self.uplink.sandbox_ipv4()
         )];
-        let mut postrouting =
-            vec![format!("oifname {SANDBOX_UPLINK:?} ip saddr {} masquerade", self.subnets.ipv4)];
+        // For a standalone container the gateway is the host, which sees the container's own address.
+        prerouting.push(format!(
+            "meta iifgroup {} ip daddr {} meta l4proto {{ tcp, udp, sctp }} dnat ip to {}",
+            groups_with(ROUTED_BIT),
+            self.subnets.gateway_ipv4(),
+            self.uplink.host_ipv4()
+        ));
+        let mut postrouting = vec![
+            "ct status dnat return".to_owned(),
+            format!("oifname {SANDBOX_UPLINK:?} ip saddr {} masquerade", self.subnets.ipv4),
+        ];
         if let Some(subnet) = self.subnets.ipv6 {
             let ipv6: Vec<_> = forwards.iter().copied().filter_map(target_ipv6).collect();
             table.block("map published6", &map("ipv6_addr"), &ipv6);
@@ -155,7 +178,7 @@ impl Ruleset {
         format!("add table inet {table}\ndelete table inet {table}\n")
     }
 
-    fn hand_over<'a>(&self, table: &'a str, link: &'a str) -> PortDnat<'a> {
+    pub(super) fn hand_over<'a>(&self, table: &'a str, link: &'a str) -> PortDnat<'a> {
         PortDnat { table, link, addresses: self.uplink, ipv6: self.subnets.ipv6.is_some() }
     }
 
@@ -189,7 +212,7 @@ impl Ruleset {
     }
 
     fn guard_rules(&self) -> Vec<String> {
-        let groups = format!("{LINK_GROUP}-{}", Guard { ipv4: true, ipv6: true }.link_group());
+        let groups = Guard::link_groups();
         let families =
             [(self.guard.ipv4, "ipv4", &self.exempt.ipv4), (self.guard.ipv6, "ipv6", &self.exempt.ipv6)];
         let mut rules = Vec::new();
@@ -222,18 +245,12 @@ impl Ruleset {
     }
 }
 
-fn published_port(forward: &Forward) -> String {
-    format!("{} . {}", forward.key.protocol, forward.key.port)
-}
-
 fn target_ipv4(forward: &Forward) -> Option<String> {
-    let target = forward.ipv4()?;
-    Some(format!("{} : {} . {}", published_port(forward), target.ip(), target.port()))
+    Some(forward.element(forward.ipv4()?))
 }
 
 fn target_ipv6(forward: &Forward) -> Option<String> {
-    let target = forward.ipv6()?;
-    Some(format!("{} : {} . {}", published_port(forward), target.ip(), target.port()))
+    Some(forward.element(forward.ipv6()?))
 }
 
 #[cfg(test)]

@@ -21,6 +21,9 @@ fn ruleset(ipv6: bool, guard: Guard) -> Ruleset {
         exempt: Exempt::default(),
         vxlan_port: 4789,
         is_encrypted: false,
+        bridges: BTreeMap::new(),
+        host_access: Vec::new(),
+        direct: Vec::new(),
     }
 }
 
@@ -48,35 +51,35 @@ fn ledger(rules: &Ruleset) -> Ledger {
 
 macro_rules! assert_golden {
     ($name:literal, $text:expr) => {
-        assert_eq!($text, include_str!(concat!("golden/", $name)), "{} differs", $name)
+        proto::testing::assert_generated(concat!("worker/core/src/network/golden/", $name), &$text)
     };
 }
 
 #[test]
 fn the_hosts_table_hands_published_ports_to_the_sandbox() {
     let rules = ruleset(true, Guard::default());
-    assert_golden!("host.nft", &rules.host_table(&ledger(&rules).forwards()));
+    assert_golden!("host.nft", rules.host_table(&ledger(&rules).forwards()));
 }
 
 #[test]
 fn the_hosts_table_drops_foreign_forwards_when_we_switched_forwarding_on() {
     let mut rules = ruleset(true, Guard { ipv4: true, ipv6: true });
     rules.exempt.ipv4 = [2, 7].into();
-    assert_golden!("host_guarded.nft", &rules.host_table(&[]));
+    assert_golden!("host_guarded.nft", rules.host_table(&[]));
 }
 
 #[test]
 fn the_sandboxs_table_leads_published_ports_to_containers() {
     let rules = ruleset(true, Guard::default());
-    assert_golden!("sandbox.nft", &rules.sandbox_table(&ledger(&rules).forwards()));
+    assert_golden!("sandbox.nft", rules.sandbox_table(&ledger(&rules).forwards()));
 }
 
 #[test]
 fn without_an_ipv6_subnet_no_rule_mentions_ipv6() {
     let rules = ruleset(false, Guard { ipv4: true, ipv6: false });
     let ledger = ledger(&rules);
-    assert_golden!("host_ipv4_only.nft", &rules.host_table(&ledger.forwards()));
-    assert_golden!("sandbox_ipv4_only.nft", &rules.sandbox_table(&ledger.forwards()));
+    assert_golden!("host_ipv4_only.nft", rules.host_table(&ledger.forwards()));
+    assert_golden!("sandbox_ipv4_only.nft", rules.sandbox_table(&ledger.forwards()));
 }
 
 #[test]
@@ -85,8 +88,8 @@ fn a_change_of_ports_touches_their_elements_only() {
     let ledger = ledger(&rules);
     let wanted = [port(Protocol::Tcp, 8080, 8000), port(Protocol::Tcp, 8443, 443)];
     let change = ledger.plan_ports("web", &wanted).unwrap();
-    assert_golden!("host_change.nft", &rules.host_change(&change));
-    assert_golden!("sandbox_change.nft", &rules.sandbox_change(&change));
+    assert_golden!("host_change.nft", rules.host_change(&change));
+    assert_golden!("sandbox_change.nft", rules.sandbox_change(&change));
 }
 
 #[test]

@@ -134,7 +134,7 @@ impl UplinkAddresses {
 }
 
 /// FNV-1a: the same on every machine and in every version, which std's hashers do not promise.
-fn fnv1a(bytes: &[u8]) -> u64 {
+pub(super) fn fnv1a(bytes: &[u8]) -> u64 {
     bytes
         .iter()
         .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))

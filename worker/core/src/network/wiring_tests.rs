@@ -16,6 +16,7 @@ fn wiring() -> Wiring {
         access: Access::SIBLINGS,
         has_other_way_out: false,
         routed: Vec::new(),
+        bridges: Vec::new(),
     };
     let (web, bare) = (attachment("web", subnets.addresses(2)), attachment("job", vec![]));
     let sandbox = Wiring::of_sandbox(MTU, &subnets, [web, bare].iter());

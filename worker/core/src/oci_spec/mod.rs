@@ -27,7 +27,7 @@ mod golden_tests;
 pub use capabilities::{DEFAULT as DEFAULT_CAPABILITIES, from_mask as capabilities_from_mask};
 pub use error::SpecError;
 pub use image_config::ImageConfig;
-pub use mounts::task_mounts;
+pub use mounts::{masked_paths, read_only_paths, task_mounts};
 pub use of_node::{DiskRate, DiskWeight, HostDevice, OfNode};
 pub use process::DEFAULT_PATH;
 pub use seccomp::{Architecture, jail_seccomp};
@@ -40,7 +40,7 @@ use oci_spec::runtime::{
 };
 use proto::model::{
     ContainerSpec, Limits, Propagation, Recursion, TaskId,
-    confinement::{CgroupNamespace, IpcNamespace},
+    confinement::{CgroupNamespace, Confinement, IpcNamespace},
 };
 use std::path::{Path, PathBuf};
 
@@ -261,6 +261,14 @@ fn check_dev(mounts: &[ResolvedMount]) -> Result<(), SpecError> {
     }
 }
 
+/// Returns a container's cgroup namespace. With cgroup v1, mounting only its part of each hierarchy has a similar effect.
+pub fn cgroup_namespace(version: CgroupVersion, confinement: &Confinement) -> CgroupNamespace {
+    confinement.cgroup_namespace.unwrap_or(match version {
+        CgroupVersion::V1 => CgroupNamespace::Host,
+        CgroupVersion::V2 => CgroupNamespace::Private,
+    })
+}
+
 /// Returns the host name of a service's task that sets none.
 pub(crate) fn default_hostname(task: TaskId) -> String {
     task.short(12)
@@ -301,12 +309,7 @@ fn namespaces(input: &SpecInput) -> Vec<LinuxNamespace> {
         }
         NetworkNamespace::Isolated => namespaces.push(new(Network)),
     }
-    // With version 1 much the same is done by mounting only the container's own part of each hierarchy.
-    let usual = match input.node_cgroups.version {
-        CgroupVersion::V1 => CgroupNamespace::Host,
-        CgroupVersion::V2 => CgroupNamespace::Private,
-    };
-    if confinement.cgroup_namespace.unwrap_or(usual) == CgroupNamespace::Private {
+    if cgroup_namespace(input.node_cgroups.version, confinement) == CgroupNamespace::Private {
         namespaces.push(new(Cgroup));
     }
     namespaces.into_iter().map(|namespace| built(namespace.build())).collect()

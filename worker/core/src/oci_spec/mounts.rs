@@ -52,13 +52,13 @@ const V1_HIERARCHIES: [&str; 17] = [
 ];
 
 /// Names the paths that are to appear empty.
-pub(super) fn masked_paths(confinement: &Confinement) -> Vec<String> {
+pub fn masked_paths(confinement: &Confinement) -> Vec<String> {
     let shows_all = confinement.privileged || confinement.security.shows_system_paths;
     if shows_all { Vec::new() } else { MASKED.map(String::from).into() }
 }
 
 /// Names the paths to be made read-only; those that are not there do no harm.
-pub(super) fn read_only_paths(cgroups: CgroupVersion, confinement: &Confinement) -> Vec<String> {
+pub fn read_only_paths(cgroups: CgroupVersion, confinement: &Confinement) -> Vec<String> {
     if confinement.privileged {
         return Vec::new();
     }

@@ -62,7 +62,7 @@ pub fn parse_alias(alias: &str) -> Option<(TaskId, Container)> {
 }
 
 /// A container's end of a link: `eth0`, `eth1` and so on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct Interface(pub u8);
 
 /// Says why a text is not an interface's name.

@@ -3,6 +3,7 @@
 // Helpers of tests are tests too: what goes wrong in one fails the test that called it.
 #![allow(clippy::unwrap_used)]
 
+mod bridges;
 mod egress;
 mod firewalls;
 mod forwarding;

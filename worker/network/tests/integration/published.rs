@@ -133,7 +133,7 @@ async fn a_port_that_another_task_publishes_is_refused_by_name() {
     assert!(matches!(error, NetworkError::Ledger(_)), "{error:?}");
     assert_eq!(
         error.to_string(),
-        "task api cannot publish 8080/tcp: task web already publishes it on this node"
+        "task api cannot publish 8080/tcp: port is already allocated to task web; stop it, or use another port"
     );
 }
 

@@ -33,7 +33,7 @@ impl Peer {
             None => Ok(node.network.host().clone()),
             Some(attachment) => Namespace::open(&attachment.netns).map_err(|error| Chain(&error).to_string()),
         };
-        let own = attachment.iter().flat_map(|attachment| &attachment.addresses);
+        let own = attachment.iter().flat_map(|attachment| attachment.external_addresses());
         let mut addresses: Vec<IpAddr> = own.map(|address| address.address).collect();
         if addresses.is_empty() {
             addresses = vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];

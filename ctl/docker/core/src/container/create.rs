@@ -121,12 +121,13 @@ pub fn read(name: &str, mut body: CreateBody) -> Result<(CreateContainerRequest,
         (true, true) => ContainerStdin::Once,
         (true, false) => ContainerStdin::Kept,
     };
-    let remove_when_ended = host.auto_remove;
+    let (remove_when_ended, without_init) = (host.auto_remove, host.init == Some(false));
     options.client_data =
         problems.take("HostConfig", serde_json::to_string(&client_data(body))).unwrap_or_default();
     let request = CreateContainerRequest {
         spec: Some(spec),
         remove_when_ended,
+        without_init,
         stdin: stdin.into(),
         options: Some(options),
         endpoints: networks.endpoints,
@@ -187,7 +188,7 @@ fn container_spec(
         sysctls: host.sysctls.iter().map(|(name, value)| format!("{name}={value}")).collect(),
         oom_score_adj: host.oom_score_adj,
         health: health.and_then(|probe| problems.take("Healthcheck", probe)).flatten(),
-        init: host.init,
+        init: host.init == Some(true),
         tty: body.tty,
         ..Default::default()
     }

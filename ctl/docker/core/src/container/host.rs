@@ -105,7 +105,9 @@ pub struct HostConfig {
     pub(crate) masked_paths: Option<Vec<String>>,
     /// Absent for the default paths.
     pub(crate) readonly_paths: Option<Vec<String>>,
-    pub(crate) init: bool,
+    /// Absent for the daemon's default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) init: Option<bool>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -24,7 +24,7 @@ pub fn read(
         ("MemorySwappiness", sent.memory_swappiness.take().is_some_and(|value| value != -1)),
         ("OomKillDisable", sent.oom_kill_disable),
         ("Ulimits", has_items(&sent.ulimits)),
-        ("Init", sent.init),
+        ("Init", sent.init == Some(true)),
     ]);
     warnings
         .extend(fixed.iter().map(|field| format!("{field} is ignored: recreate the container to change it")));

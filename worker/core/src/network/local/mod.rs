@@ -1,7 +1,9 @@
 //! Local networks: user-defined networks that exist on one node, without managers.
 //!
-//! They use the data path of the cluster's `bridge` and `macvlan` drivers, with tables that the node builds itself.
+//! A bridge network is a Linux bridge. The others, and bridge networks without one, use the data path of the cluster's
+//! drivers, with tables that the node builds itself.
 
+mod bridge_options;
 mod error;
 mod pool;
 mod registry;
@@ -12,13 +14,15 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use proto::model::{
     Ipv4Pool, Ipv6Pool, NetworkId, NetworkInfo, NetworkPeer, NetworkSpec, NetworkTable, NodeId, NodeLease,
     Timestamp,
 };
 use proto::wire;
 use serde::{Deserialize, Serialize};
+
+use super::{Bridge, InterfaceAddress};
 
 pub use error::LocalNetworkError;
 pub use pool::{AddressPool, AddressPoolError};
@@ -49,11 +53,53 @@ pub struct LocalNetwork {
     pub ipv4: Ipv4Pool,
     /// The allocated IPv6 pool.
     pub ipv6: Option<Ipv6Pool>,
-    /// Whether the host gets routes to the members. It gets none that would shadow one of its own routes.
+    /// Whether the host gets routes to the members of a sandbox. It gets none that would shadow one of its own routes.
     pub is_routed: bool,
+    /// The name of its Linux bridge. A bridge network without one is routed in a sandbox.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bridge_name: Option<String>,
+    /// The range of dynamic IPv6 addresses, if it is not the whole subnet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ipv6_range: Option<Ipv6Net>,
 }
 
 impl LocalNetwork {
+    /// Returns its Linux bridge.
+    pub fn bridge(&self) -> Option<Bridge> {
+        Some(Bridge {
+            name: self.bridge_name.clone()?,
+            ipv4: Ipv4Net::new_assert(self.ipv4.gateway, self.ipv4.subnet.prefix_len()),
+            ipv6: self.ipv6.map(|pool| Ipv6Net::new_assert(pool.gateway, pool.subnet.prefix_len())),
+            mtu: self.spec.mtu,
+            internal: self.spec.internal,
+        })
+    }
+
+    /// Returns a container's addresses in the Linux bridge, if the network has one.
+    pub fn bridge_addresses(
+        &self,
+        number: u32,
+        fixed_ipv6: Option<Ipv6Addr>,
+    ) -> Option<Vec<InterfaceAddress>> {
+        let pairs = self.bridge()?.gateways().zip(self.addresses(number, fixed_ipv6));
+        Some(
+            pairs
+                .map(|(gateway, address)| InterfaceAddress {
+                    address,
+                    prefix: gateway.prefix_len(),
+                    gateway: gateway.addr(),
+                })
+                .collect(),
+        )
+    }
+
+    /// Returns the IPv6 address that replaces the one of a host index: the fixed one, or else one in the range.
+    fn own_ipv6(&self, number: u32, fixed: Option<Ipv6Addr>) -> Option<Ipv6Addr> {
+        let in_range =
+            |range: Ipv6Net| range.network() | (Ipv6Addr::from(u128::from(number)) & range.hostmask());
+        fixed.or(self.ipv6_range.map(in_range))
+    }
+
     /// Returns the table that is applied to the kernel. It has no services, because nothing is balanced.
     pub fn table(&self) -> NetworkTable {
         let mut table = NetworkTable::new(NetworkInfo {
@@ -97,11 +143,16 @@ impl LocalNetwork {
 
     /// Converts it for the API.
     pub fn to_wire(&self, members: Vec<wire::LocalNetworkMember>) -> wire::LocalNetwork {
-        let spec = wire::NetworkSpec {
+        let mut spec = wire::NetworkSpec {
             options: self.options.clone().into_iter().collect(),
             ..wire::NetworkSpec::from(&self.spec)
         };
-        let ipv6 = self.ipv6.as_ref().map(wire::IpamPool::from);
+        let mut ipv6 = self.ipv6.as_ref().map(wire::IpamPool::from);
+        if let Some(range) = self.ipv6_range {
+            for pool in spec.pools.iter_mut().filter(|pool| pool.subnet.contains(':')).chain(&mut ipv6) {
+                pool.range = range.to_string();
+            }
+        }
         let reserved = self.reserved.iter().map(|(name, address)| (name.clone(), address.to_string()));
         wire::LocalNetwork {
             id: self.id.to_string(),
@@ -127,7 +178,9 @@ impl LocalNetwork {
 
     /// Returns the addresses of a host index; a fixed IPv6 address replaces the derived one.
     fn addresses(&self, number: u32, fixed_ipv6: Option<Ipv6Addr>) -> Vec<IpAddr> {
-        let ipv6 = self.ipv6.map(|pool| IpAddr::V6(fixed_ipv6.unwrap_or(pool.address(number))));
+        let ipv6 = self
+            .ipv6
+            .map(|pool| IpAddr::V6(self.own_ipv6(number, fixed_ipv6).unwrap_or(pool.address(number))));
         [IpAddr::V4(self.ipv4.address(number))].into_iter().chain(ipv6).collect()
     }
 

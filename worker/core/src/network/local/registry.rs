@@ -12,6 +12,7 @@ use proto::model::{
 use super::{LOCAL_PEER, LocalNetwork, LocalNetworkError};
 use crate::dns::Zone;
 use crate::network::EndpointConfig;
+use crate::own_task::dns_name;
 
 /// A node's local networks. Clones share their memory.
 #[derive(Debug, Clone, Default)]
@@ -145,7 +146,8 @@ impl LocalNetworks {
     /// Adds or replaces a member. Nothing happens if the network does not exist.
     pub fn put_member(&mut self, id: NetworkId, container: TaskId, member: Member) {
         if let Some(entry) = self.0.get_mut(&id).map(Arc::make_mut) {
-            entry.members.insert(container, member);
+            let ipv6 = entry.network.own_ipv6(member.number, member.ipv6);
+            entry.members.insert(container, Member { ipv6, ..member });
             entry.zone = Arc::new(zone_of(&entry.table, &entry.members));
         }
     }
@@ -183,18 +185,19 @@ impl LocalNetworks {
 fn zone_of(table: &NetworkTable, members: &BTreeMap<TaskId, Member>) -> Zone {
     let mut table = table.clone();
     for (&container, member) in members {
+        let name = dns_name(container, &member.name);
         let endpoint = NetworkEndpoint {
             slot: SlotKey::Replica(1),
             number: member.number,
             node: LOCAL_PEER,
             state: EndpointState::Serving,
             // Its real host name is among its aliases.
-            hostname: Some(member.name.to_string()),
+            hostname: Some(name.to_string()),
             task_version: None,
         };
         let service = NetworkService {
             id: ServiceId::from_bits(container.bits()),
-            name: member.name.clone(),
+            name,
             aliases: member.aliases.clone(),
             vip: None,
             ports: Vec::new(),

@@ -7,11 +7,14 @@ use std::ops::RangeInclusive;
 
 use ipnet::{IpNet, Ipv6Net};
 use proto::model::{
-    IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, NetworkId, NetworkSpec, Problems, Timestamp, field_path as field,
+    IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, NetworkId, NetworkKind, NetworkSpec, Problems, Timestamp,
+    field_path as field,
 };
 use proto::wire;
 
-use super::{AddressPool, LocalNetwork, LocalNetworkError, LocalNetworks, is_predefined, pool};
+use super::{
+    AddressPool, LocalNetwork, LocalNetworkError, LocalNetworks, bridge_options, is_predefined, pool,
+};
 use crate::network::choice::overlap;
 use crate::network::endpoint::BRIDGE;
 
@@ -37,7 +40,7 @@ const IPV6_PREFIXES: RangeInclusive<u8> = 16..=125;
 /// Host routes with a shorter prefix count as default routes. Full-tunnel VPNs add 0.0.0.0/1 and 128.0.0.0/1.
 const ROUTE_PREFIX_MIN: u8 = 8;
 
-/// The subnets that a new network must avoid, in addition to those of other local networks.
+/// What a new network must take into account, in addition to other local networks.
 #[derive(Debug, Clone, Default)]
 pub struct Surroundings {
     /// The subnets of the network `bridge`, which no network may overlap.
@@ -48,6 +51,10 @@ pub struct Surroundings {
     pub cluster: Vec<IpNet>,
     /// The daemon's pools for default subnets; empty for the built-in ones.
     pub pools: Vec<AddressPool>,
+    /// The names of the host's interfaces.
+    pub interfaces: Vec<String>,
+    /// Whether the node must stay able to return to a version without Linux bridges.
+    pub is_upgrade_held: bool,
 }
 
 /// Returns the network for a request.
@@ -62,6 +69,8 @@ pub fn create(
         return Err(LocalNetworkError::ReservedName(requested.name));
     }
     let options: BTreeMap<String, String> = requested.options.clone().into_iter().collect();
+    let ipv6_range =
+        requested.pools.iter().find(|pool| pool.subnet.contains(':')).map(|pool| pool.range.clone());
     let spec = parse_spec(requested)?;
     if existing.iter().any(|other| other.spec.name == spec.name) {
         return Err(LocalNetworkError::NameTaken(spec.name));
@@ -80,15 +89,43 @@ pub fn create(
         .or_else(|| default_ipv4(&around.pools, &avoided))
         .ok_or(LocalNetworkError::NoFreeSubnet)?;
     let ipv6 = spec.ipv6_pool.or_else(|| spec.ipv6.then(|| default_ipv6(id)));
-    let shadows_route = routes.iter().any(|route| overlap(route, &IpNet::V4(ipv4.subnet)));
-    let is_routed = spec.leads_out_by_node() && !shadows_route;
+    // An IPv6 subnet is often a part of the host's, which is harmless.
+    let is_shadowed = |route: &&IpNet| {
+        overlap(route, &IpNet::V4(ipv4.subnet))
+            || ipv6.is_some_and(|pool| IpNet::V6(pool.subnet).contains(*route))
+    };
+    let is_routed =
+        spec.leads_out_by_node() && !routes.iter().any(|route| overlap(route, &IpNet::V4(ipv4.subnet)));
     let reserved = BTreeMap::new();
-    let mut network = LocalNetwork { id, created_at, spec, options, reserved, ipv4, ipv6, is_routed };
+    let mut network = LocalNetwork {
+        id,
+        created_at,
+        spec,
+        options,
+        reserved,
+        ipv4,
+        ipv6,
+        is_routed,
+        bridge_name: None,
+        ipv6_range: None,
+    };
     for subnet in network.subnets() {
         if let Some((other, owner)) = in_use.iter().find(|(other, _)| overlap(other, &subnet)) {
             return Err(LocalNetworkError::Overlap { subnet, other: *other, network: owner.clone() });
         }
     }
+    let obstacle = match routes.iter().find(is_shadowed) {
+        _ if network.spec.kind != NetworkKind::Bridge => Some("it requires the bridge driver".to_owned()),
+        _ if around.is_upgrade_held => Some("run `shoal swarm upgrade --finalize` first".to_owned()),
+        route => route
+            .map(|route| format!("a bridge would hide the host's route to {route}: choose another subnet")),
+    };
+    bridge_options::apply(
+        &mut network,
+        &ipv6_range.unwrap_or_default(),
+        obstacle,
+        (existing, &around.interfaces),
+    )?;
     for (name, text) in request.reserved_addresses {
         let Some(address) = text.parse::<IpAddr>().ok().filter(|address| network.is_host(*address)) else {
             let reason = format!("`{}` is not a host address in the network's subnets", text.escape_debug());
@@ -147,9 +184,7 @@ fn apply_options(requested: &mut wire::NetworkSpec, problems: &mut Problems) {
             ("enable_ipv6", "false", _) => {}
             ("enable_ipv6", ..) => problems.add(option, "expected true or false"),
             ("bridge.enable_ip_masquerade", "false", _) if requested.internal => {}
-            ("bridge.name", ..) => {
-                problems.add(option, "networks have no bridge interface on the host: remove the option");
-            }
+            ("bridge.name", ..) if requested.driver == "bridge" => {}
             (_, given, Some(supported)) if given == supported => {}
             (_, _, Some(supported)) => problems.add(option, format!("only `{supported}` is supported")),
             // The driver rejects those that it does not know.
@@ -185,12 +220,6 @@ fn take_ipv6_pool(pools: &mut Vec<wire::IpamPool>, problems: &mut Problems) -> O
         problems.add(field::SUBNET, format!("`{}` is not {expected}", pool.subnet.escape_debug()));
         return None;
     };
-    if !pool.range.is_empty() && pool.range != pool.subnet {
-        problems.add(
-            field::IP_RANGE,
-            "IPv6 addresses are derived from IPv4 addresses: specify a range for IPv4 only",
-        );
-    }
     if pool.gateway.is_empty() {
         return Some(ipv6_pool(subnet));
     }

@@ -23,6 +23,8 @@ fn created(spec: wire::NetworkSpec, existing: &LocalNetworks) -> Result<LocalNet
         // The last two are those of a full-tunnel VPN.
         routes: ["172.18.4.0/24", "0.0.0.0/1", "128.0.0.0/1"].map(|route| route.parse().unwrap()).into(),
         pools: Vec::new(),
+        interfaces: vec!["eth0".into()],
+        is_upgrade_held: false,
         cluster: vec!["172.19.0.0/16".parse().unwrap()],
     };
     let request = wire::CreateLocalNetworkRequest { spec: Some(spec), ..Default::default() };
@@ -57,17 +59,19 @@ fn addresses(of: &[&str]) -> DnsResponse {
 
 #[test]
 fn a_default_subnet_avoids_routes_the_cluster_and_other_networks() {
-    let other = wire::NetworkSpec { name: "front".into(), ipv6: true, ..spec(&[]) };
+    let options = [("bridge.name".to_owned(), "front".to_owned())].into();
+    let other = wire::NetworkSpec { name: "front".into(), ipv6: true, options, ..spec(&[]) };
     let network = created(other, &with(&["172.20.5.0/24"])).unwrap();
     let subnets: Vec<String> = network.subnets().iter().map(ToString::to_string).collect();
     assert_eq!(subnets, ["172.21.0.0/16", "fd00:0:0:1::/64"]);
-    assert!(network.is_routed);
+    assert_eq!(network.bridge().unwrap().ipv4.to_string(), "172.21.0.1/16");
 }
 
 #[test]
 fn a_requested_subnet_may_overlap_a_host_route_but_no_network() {
     let none = LocalNetworks::default();
-    assert!(!created(spec(&["172.18.0.0/16"]), &none).unwrap().is_routed);
+    let hidden = created(spec(&["172.18.0.0/16"]), &none).unwrap();
+    assert!(!hidden.is_routed && hidden.bridge().is_none());
     assert!(matches!(created(spec(&["172.30.1.0/24"]), &none), Err(LocalNetworkError::Overlap { .. })));
     assert!(matches!(created(spec(&[]), &with(&[])), Err(LocalNetworkError::NameTaken(_))));
 }
@@ -81,9 +85,15 @@ fn driver_options_are_applied_or_rejected() {
     assert_eq!(with_option("driver.mtu", "1400").unwrap().spec.mtu, Some(1400));
     assert!(with_option("enable_ipv6", "1").unwrap().ipv6.is_some());
     assert!(with_option("bridge.enable_icc", "True").is_ok());
-    for (key, value) in
-        [("bridge.enable_icc", "false"), ("bridge.name", "br0"), ("driver.mtu", "x"), ("other", "")]
-    {
+    assert_eq!(with_option("bridge.name", "br0").unwrap().bridge().unwrap().name, "br0");
+    for (key, value) in [
+        ("bridge.enable_icc", "false"),
+        ("bridge.name", "eth0"),
+        ("bridge.name", "a\" drop"),
+        ("bridge.name", "all"),
+        ("driver.mtu", "x"),
+        ("other", ""),
+    ] {
         let error = with_option(key, value).unwrap_err().to_string();
         assert!(error.contains(key), "{error}");
     }
@@ -123,4 +133,27 @@ fn names_resolve_without_managers_and_follow_renames_and_exits() {
     assert_eq!(ask(&networks, "web.back", Kind::Ipv4), addresses(&["10.1.0.2"]));
     assert_eq!(ask(&networks, "app", Kind::Ipv4), addresses(&["10.1.0.2"]));
     assert_eq!(ask(&networks, "c1", Kind::Ipv4), DnsResponse::NotYet);
+}
+
+#[test]
+fn dynamic_ipv6_addresses_come_from_the_range() {
+    let with_range = |range: &str| {
+        let mut spec = spec(&["10.1.0.0/24", "fd00:1::/64"]);
+        spec.pools[1].range = range.to_owned();
+        created(spec, &LocalNetworks::default())
+    };
+    assert!(with_range("fd00:2::/112").unwrap_err().to_string().contains("not a range within fd00:1::/64"));
+    let mut networks = LocalNetworks::default();
+    networks.insert(with_range("fd00:1::1:0/112").unwrap());
+    join(&mut networks, 1, "fd00:1::1:3").unwrap();
+    join(&mut networks, 2, "").unwrap();
+    assert_eq!(ask(&networks, "c2", Kind::Ipv6), addresses(&["fd00:1::1:4"]));
+}
+
+#[test]
+fn a_network_gets_no_bridge_while_an_upgrade_can_be_rolled_back() {
+    let request = wire::CreateLocalNetworkRequest { spec: Some(spec(&[])), ..Default::default() };
+    let around = Surroundings { is_upgrade_held: true, ..Default::default() };
+    let network = create(request, (ID, Timestamp(5)), &LocalNetworks::default(), &around).unwrap();
+    assert!(network.is_routed && network.bridge().is_none());
 }

@@ -10,6 +10,7 @@ use crate::{
     words,
 };
 use proto::wire::{self, TaskNetwork, container_restart_policy::Condition, mount::Kind};
+use proto::{container_id, model::confinement::OWN_RUNTIME};
 
 impl HostConfig {
     /// Returns the `HostConfig` as it was sent, or else as the spec implies it, with defaults and current values.
@@ -79,7 +80,6 @@ impl HostConfig {
             mounts: mounts.into_iter().cloned().map(Mount::from).collect(),
             masked_paths: options.masked_paths.clone().map(|list| list.paths),
             readonly_paths: options.readonly_paths.clone().map(|list| list.paths),
-            init: spec.init,
             ..Default::default()
         };
         if known.is_standalone() {
@@ -97,7 +97,7 @@ impl HostConfig {
             (&mut self.pid_mode, &options.pid_container, ""),
         ] {
             if !container.is_empty() {
-                *mode = format!("container:{container}");
+                *mode = format!("container:{}", container_id::long(container));
             } else if mode.is_empty() {
                 default.clone_into(mode);
             }
@@ -119,6 +119,23 @@ impl HostConfig {
         {
             self.log_config.config.entry(name.into_owned()).or_insert(value);
         }
+        let details = known.details();
+        for (field, default) in
+            [(&mut self.runtime, OWN_RUNTIME), (&mut self.cgroupns_mode, details.cgroupns.as_str())]
+        {
+            if field.is_empty() {
+                default.clone_into(field);
+            }
+        }
+        for (field, default) in [
+            (&mut self.masked_paths, &details.masked_paths),
+            (&mut self.readonly_paths, &details.readonly_paths),
+        ] {
+            if field.is_none() && !default.is_empty() {
+                *field = Some(default.clone());
+            }
+        }
+        self.init = Some(spec.init);
         if self.shm_size == 0 {
             self.shm_size = spec.confinement.as_ref().and_then(|it| it.shm_size_bytes).unwrap_or(SHM_SIZE);
         }
