@@ -116,6 +116,20 @@ async fn connect(
     Ok((log.chain(live).boxed(), input))
 }
 
+/// Applies `HostConfig.ConsoleSize` to the next start, while the result is held. A node takes the size from an attach.
+pub(crate) async fn size_terminal(
+    backend: &Backend,
+    found: &ResolvedContainer,
+) -> Result<Option<Conversation>, ApiError> {
+    let Some(size) = found.known.console_size().filter(|_| found.known.has_terminal()) else {
+        return Ok(None);
+    };
+    let mut attached =
+        open(backend, found, Action::Attach(AttachRequest { stdin: false, terminal: Some(size) })).await?;
+    first(&mut attached).await?;
+    Ok(Some(attached))
+}
+
 async fn join(
     backend: &Backend,
     found: &ResolvedContainer,

@@ -132,7 +132,8 @@ impl Samples {
 
     fn line(&mut self, usage: ContainerUsage) -> Result<Bytes, ApiError> {
         let known = &self.found.known;
-        let stats = Stats::new(known.id(), &format!("/{}", known.name()), self.previous.as_ref(), &usage);
+        let stats =
+            Stats::new(&known.long_id(), &format!("/{}", known.name()), self.previous.as_ref(), &usage);
         self.previous = Some(usage);
         let mut line = serde_json::to_vec(&stats).map_err(|error| ApiError::internal(error.to_string()))?;
         line.push(b'\n');

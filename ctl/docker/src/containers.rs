@@ -110,7 +110,7 @@ pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiEr
         if wants_size && is_here { measure(backend, slice::from_ref(&known)).await? } else { HashMap::new() };
     let inspected = InspectedContainer::from(&known)
         .with_size(sizes.get(known.id()))
-        .with_execs(backend.execs.unfinished(known.id()))
+        .with_execs(backend.execs.unfinished(&known.long_id()))
         .for_version(version);
     Ok(ApiResponse::ok(&inspected))
 }

@@ -45,7 +45,7 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
         return Err(ApiError::bad_request(problem));
     }
     DetachKeys::parse(&config.detach_keys).map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let container_id = find_running(backend, &call.name).await?.known.id().to_owned();
+    let container_id = find_running(backend, &call.name).await?.known.long_id();
     let id = backend.execs.add(Exec {
         container_id,
         config,

@@ -71,7 +71,10 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
         }
     };
     warnings.extend(created.warnings);
-    Ok(ApiResponse::json(StatusCode::CREATED, &Created { id: created.id, warnings }))
+    Ok(ApiResponse::json(
+        StatusCode::CREATED,
+        &Created { id: proto::container_id::long(&created.id), warnings },
+    ))
 }
 
 /// Returns whether a request refers to a container that does not exist, as `VolumesFrom` can.
@@ -123,7 +126,7 @@ async fn name_error(backend: &Backend, name: &str, status: Status) -> ApiError {
     {
         return ApiError::conflict(format!(
             "Conflict. The container name \"/{name}\" is already in use by container \"{}\". You have to remove (or rename) that container to be able to reuse that name.",
-            holder.id()
+            holder.long_id()
         ));
     }
     status.into()
@@ -131,7 +134,8 @@ async fn name_error(backend: &Backend, name: &str, status: Status) -> ApiError {
 
 /// Starts a container that is created or has exited.
 pub async fn start(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
-    let known = find_container(backend, &call.name).await?.known;
+    let found = find_container(backend, &call.name).await?;
+    let known = &found.known;
     match known.state() {
         ContainerState::Running | ContainerState::Restarting => {
             return Ok(ApiResponse::empty(StatusCode::NOT_MODIFIED));
@@ -148,6 +152,7 @@ pub async fn start(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErro
         }
         ContainerState::Created | ContainerState::Exited => {}
     }
+    let _sizing = crate::attach::size_terminal(backend, &found).await?;
     let request = StartContainerRequest { container: known.id().to_owned() };
     let mut outputs = backend.node().start_container(request).await.map_err(start_error)?.into_inner();
     match outputs.message().await.map_err(start_error)?.and_then(|output| output.kind) {
@@ -296,7 +301,7 @@ pub async fn prune(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErro
         match backend.node().remove_container(request).await {
             Ok(_) => {
                 space_reclaimed += sizes.get(known.id()).map_or(0, |size| size.writable_bytes);
-                deleted.push(known.id().to_owned());
+                deleted.push(known.long_id());
             }
             // It was started or removed in the meantime.
             Err(status) if matches!(status.code(), Code::FailedPrecondition | Code::NotFound) => {}

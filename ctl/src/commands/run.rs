@@ -32,13 +32,13 @@ pub async fn run(session: &Session, args: RunArgs) -> Result<(), CliError> {
         }
         return Err(ExecFailed::refused(refusal).into());
     }
-    let Some(stream) = stream else { return Ok(session.printer.line(&id)?) };
+    let Some(stream) = stream else { return Ok(session.printer.line(&proto::container_id::long(&id))?) };
     let is_muted = |name: &str| {
         !args.attach.is_empty() && !args.attach.iter().any(|given| given.eq_ignore_ascii_case(name))
     };
     let muted = Muted { stdout: is_muted("stdout"), stderr: is_muted("stderr") };
     if muted.stdout && muted.stderr {
-        session.printer.line(&id)?;
+        session.printer.line(&proto::container_id::long(&id))?;
     }
     let joining = Joining {
         stdin,

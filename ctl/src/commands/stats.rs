@@ -111,7 +111,11 @@ impl Watch {
         for task in tasks {
             let place = place(&task);
             if !self.containers.contains_key(&place) {
-                let used = Used { id: task.id.clone(), name: full_name(&task), ..Used::default() };
+                let used = Used {
+                    id: proto::container_id::long(&task.id),
+                    name: full_name(&task),
+                    ..Used::default()
+                };
                 self.containers.insert(place.clone(), Watched { used, trouble: None, is_told: false });
                 tokio::spawn(follow(self.client.clone(), task, place, self.news.clone()));
             }

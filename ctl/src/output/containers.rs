@@ -70,7 +70,7 @@ fn row(known: &KnownContainer, size: ContainerSize, style: Style, now_ms: i64) -
     let networks: Vec<String> = known.endpoints().into_keys().collect();
     let text = |text: String| Value::from(text);
     Row::from([
-        ("ID", text(quote::id(&task.id, style.shorten))),
+        ("ID", text(quote::id(&known.long_id(), style.shorten))),
         ("Image", text(image(&task))),
         ("Command", text(quote::go_quoted(&command))),
         ("RunningFor", text(times::ago(task.created_at, now_ms))),

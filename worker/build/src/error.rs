@@ -16,7 +16,8 @@ pub enum BuildError {
     #[error("{0}")]
     NotEntitled(String),
     /// A command failed.
-    #[error("the command failed with exit code {0}")]
+    // Docker's clients match the first phrase.
+    #[error("the command returned a non-zero code: exit code {0}")]
     Exit(i32),
     /// A step failed.
     #[error("{location}: {title}")]

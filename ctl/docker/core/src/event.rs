@@ -1,7 +1,10 @@
 //! Events as docker's API tells them, and its filters for them.
 
 use crate::{container::names::is_prefix, filters::Filters, times::nanos, version::ApiVersion};
-use proto::wire::ClusterEvent;
+use proto::{
+    container_id::{self, task_id},
+    wire::ClusterEvent,
+};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -82,6 +85,10 @@ impl Event {
         let scope = scope(&event);
         let ClusterEvent { r#type: kind, action, id, attributes } = event;
         let mut attributes: BTreeMap<String, String> = attributes.into_iter().collect();
+        let id = if kind == "container" { container_id::long(&id) } else { id };
+        if let Some(container) = attributes.get_mut("container").filter(|_| kind != "container") {
+            *container = container_id::long(container);
+        }
         // Clients don't know the word for an update that waits for a person.
         for (name, value) in &mut attributes {
             if name.starts_with("updatestate.") && value == "awaiting_promotion" {
@@ -131,7 +138,7 @@ pub fn matches(event: &ClusterEvent, filters: &Filters) -> bool {
     let is_named = |kind: &str| {
         let names = [Some(event.id.as_str()), attribute("name")];
         filters.any(kind, |prefix| {
-            event.r#type == kind && names.iter().flatten().any(|name| name.starts_with(prefix))
+            event.r#type == kind && names.iter().flatten().any(|name| name.starts_with(task_id(prefix)))
         })
     };
     // `health_status` stands for both of its kinds.
@@ -156,7 +163,7 @@ pub fn matches(event: &ClusterEvent, filters: &Filters) -> bool {
 /// Whether each object filter has the whole name of the event's object, or a prefix of its ID.
 pub fn matches_whole_names(event: &ClusterEvent, filters: &Filters) -> bool {
     let name = event.attributes.get("name").map(String::as_str);
-    let is_named = |wanted: &str| event.id.starts_with(wanted) || name == Some(wanted);
+    let is_named = |wanted: &str| event.id.starts_with(task_id(wanted)) || name == Some(wanted);
     OBJECT_FILTERS.into_iter().all(|kind| filters.any(kind, is_named))
 }
 
@@ -169,7 +176,7 @@ fn repository(reference: &str) -> &str {
 /// Whether an event is about what a person names: a service, `SERVICE.SLOT`, a task or container; or what its id begins with.
 pub fn is_about(event: &ClusterEvent, target: &str) -> bool {
     let attribute = |name: &str| event.attributes.get(name).map(String::as_str);
-    let is_id = |id: &str| id == target || is_prefix(target) && id.starts_with(target);
+    let is_id = |id: &str| id == task_id(target) || is_prefix(target) && id.starts_with(target);
     let (names, service_id) = match event.r#type.as_str() {
         // One of its tasks may be meant.
         "service" => ([attribute("name"), attribute("task"), None], None),

@@ -9,6 +9,7 @@ use crate::{
 };
 use docker_core::names;
 use proto::{
+    container_id,
     model::Problems,
     wire::{
         ContainerStdin, CreateContainerRequest, CreateContainerResponse, InspectImageRequest,
@@ -37,7 +38,7 @@ enum PullPolicy {
 /// Creates a container and prints its ID.
 pub async fn run(session: &Session, args: CreateArgs) -> Result<(), CliError> {
     let (_, id) = create(session, &args, false).await?;
-    Ok(session.printer.line(&id)?)
+    Ok(session.printer.line(&container_id::long(&id))?)
 }
 
 /// Pulls the image if needed and creates the container. Returns the connection and the container's ID.
@@ -150,7 +151,9 @@ async fn send_with_id_file(
     let failed = |source: io::Error| CliError::IdFile { path: path.to_owned(), source };
     let mut file = File::create_new(path).map_err(failed)?;
     match send(client, request).await {
-        Ok(created) => file.write_all(created.id.as_bytes()).map(|()| created).map_err(failed),
+        Ok(created) => {
+            file.write_all(container_id::long(&created.id).as_bytes()).map(|()| created).map_err(failed)
+        }
         Err(error) => {
             // The daemon's error is the one to report.
             let _ = fs::remove_file(path);

@@ -50,7 +50,7 @@ pub(in crate::commands) async fn remove_stopped(
             response => {
                 if refusals.take(response.map_err(CliError::node))?.is_some() {
                     heading.take().map_or(Ok(()), |heading| session.printer.line(heading))?;
-                    session.printer.line(known.id())?;
+                    session.printer.line(&known.long_id())?;
                     freed_bytes += sizes.get(known.id()).map_or(0, |size| size.writable_bytes);
                 }
             }

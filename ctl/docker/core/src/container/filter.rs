@@ -113,7 +113,7 @@ fn creation_order(
 
 fn matches(known: &KnownContainer, filters: &Filters) -> bool {
     let (name, labels) = (known.name(), known.labels());
-    filters.any("id", |prefix| known.id().starts_with(prefix))
+    filters.any("id", |prefix| known.long_id().starts_with(prefix))
         && (filters.any_pattern("name", &name) || filters.any_pattern("name", &format!("/{name}")))
         && filters.labels("label", |key| labels.get(key).map(String::as_str))
         && filters.any("status", |state| known.state_name() == state)

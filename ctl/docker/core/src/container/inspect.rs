@@ -119,7 +119,7 @@ impl From<&KnownContainer> for InspectedContainer {
         let mut security = known.spec().confinement.iter().flat_map(|it| &it.security_opts);
         let app_armor_profile = security.find_map(|option| option.strip_prefix("apparmor="));
         InspectedContainer {
-            id: known.id().to_owned(),
+            id: known.long_id(),
             created: rfc3339(known.task_ref().created_at),
             path: command.next().unwrap_or_default(),
             args: command.collect(),

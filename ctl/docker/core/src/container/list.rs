@@ -69,7 +69,7 @@ impl ListedContainer {
         let HostConfig { network_mode, annotations, .. } = HostConfig::of(known);
         let health = if known.has_process() { known.health() } else { "none" };
         ListedContainer {
-            id: known.id().to_owned(),
+            id: known.long_id(),
             names: vec![format!("/{}", known.name())],
             image: known.spec().image.clone(),
             image_id: known.image_id().to_owned(),

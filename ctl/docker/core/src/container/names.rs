@@ -1,9 +1,10 @@
-//! Container names and IDs: a container belongs to its task and has the task's ID.
+//! Container names and IDs: a container belongs to its task and its ID starts with the task's.
 
 use crate::{
     container::parts::KnownContainer,
     task::{full_name, name, service_name},
 };
+use proto::container_id::task_id;
 use proto::wire::{DesiredState, Task, TaskState, TaskStatus};
 
 /// Whether a task has, or had, a container.
@@ -43,7 +44,8 @@ pub enum LookupError {
 pub fn resolve<'a>(all: &'a [KnownContainer], wanted: &str) -> Result<&'a KnownContainer, LookupError> {
     let bare = wanted.strip_prefix('/').unwrap_or(wanted);
     let containers = || all.iter().filter(|known| known.is_standalone() || has_container(known.task_ref()));
-    let exact = containers().find(|known| known.id() == bare);
+    let id = task_id(bare);
+    let exact = containers().find(|known| known.id() == id);
     let named = || containers().find(|known| known.name() == bare);
     let newest_in_slot = || {
         containers()
@@ -64,7 +66,7 @@ pub fn resolve<'a>(all: &'a [KnownContainer], wanted: &str) -> Result<&'a KnownC
 /// Finds the task whose container has this name: an id or the beginning of one, `SERVICE.SLOT.ID`, or `SERVICE.SLOT`.
 pub fn find<'a>(tasks: &'a [Task], wanted: &str) -> Option<&'a Task> {
     let wanted = wanted.strip_prefix('/').unwrap_or(wanted);
-    let by_id = tasks.iter().find(|task| task.id == wanted || full_name(task) == wanted);
+    let by_id = tasks.iter().find(|task| task.id == task_id(wanted) || full_name(task) == wanted);
     let newest_of_slot = || {
         let of_slot = tasks.iter().filter(|task| name(task, true) == wanted);
         of_slot.max_by_key(|task| (is_wanted(task), task.created_at))

@@ -1,4 +1,4 @@
-//! A container and the properties that list and inspect responses share. A container has its task's ID.
+//! A container and the properties that list and inspect responses share. A container's ID starts with its task's.
 
 use crate::{
     container::{
@@ -8,6 +8,7 @@ use crate::{
     fields::sorted,
     task::{full_name, service_name},
 };
+use proto::container_id;
 use proto::wire::{
     self, ContainerDetails, ContainerOptions, ContainerState, ListContainersResponse, LocalContainer,
     PublishedPort, Task, TaskSpec, TaskStatus, published_port::Mode,
@@ -47,7 +48,12 @@ impl KnownContainer {
         self.task_ref().clone()
     }
 
-    /// Returns its ID.
+    /// Returns the ID that clients see.
+    pub fn long_id(&self) -> String {
+        container_id::long(self.id())
+    }
+
+    /// Returns its task's ID, which RPCs use.
     pub fn id(&self) -> &str {
         &self.task_ref().id
     }

@@ -69,7 +69,10 @@ pub(super) fn container(task: &Task, address: &NetworkAddress) -> (String, Conta
 pub(super) fn own_container(attached: &AttachedContainer) -> (String, Container) {
     let address = attached.address.clone().unwrap_or_default();
     let (name, ipv4, ipv6) = (attached.name.clone(), address.ipv4, address.ipv6);
-    (attached.container_id.clone(), Container { name, endpoint_id: None, mac_address: None, ipv4, ipv6 })
+    (
+        proto::container_id::long(&attached.container_id),
+        Container { name, endpoint_id: None, mac_address: None, ipv4, ipv6 },
+    )
 }
 
 /// A container in a local network, by its ID.
@@ -82,7 +85,7 @@ pub(super) fn local_container(member: LocalNetworkMember) -> (String, Container)
         ipv4: endpoint.ipv4_address,
         ipv6: endpoint.ipv6_address,
     };
-    (member.container_id, container)
+    (proto::container_id::long(&member.container_id), container)
 }
 
 /// The services in a network by name, those of single tasks included, and containers beside them.
