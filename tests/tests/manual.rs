@@ -110,8 +110,11 @@ fn the_readme_is_under_10_kb_and_links_to_every_page() -> Result<()> {
     let (pages, readme) = (pages()?, root()?.join("README.md"));
     let size = fs::metadata(&readme)?.len();
     ensure!(size < 10_000, "README.md has {size} bytes; move details to docs/");
-    let linked: BTreeSet<PathBuf> =
-        pages[&readme].links.iter().filter_map(|link| resolve(&readme, link).0).collect();
+    let indexes = [readme.clone(), root()?.join("docs/reference/cli.md")];
+    let linked: BTreeSet<PathBuf> = indexes
+        .iter()
+        .flat_map(|index| pages[index].links.iter().filter_map(|link| resolve(index, link).0))
+        .collect();
     let missing: Vec<_> = pages.keys().filter(|path| **path != readme && !linked.contains(*path)).collect();
     ensure!(missing.is_empty(), "README.md does not link to {missing:#?}");
     Ok(())

@@ -8,11 +8,10 @@ use clap::{Arg, Command, CommandFactory};
 use proto::testing::{assert_generated, markdown_text};
 use std::collections::BTreeMap;
 
-const CLI_HEAD: &str = "# CLI
+const GENERATED: &str = "<!-- Generated from the clap definitions by `SHOAL_WRITE=1 cargo test -p ctl reference`. Do not edit. -->";
 
-<!-- Generated from the clap definitions by `SHOAL_WRITE=1 cargo test -p ctl reference`. Do not edit. -->
-
-This page lists every command and flag of `shoal`. `shoal COMMAND --help` and the man pages have the same text. Unless its
+const CLI_HEAD: &str = "\
+These pages list every command and flag of `shoal`. `shoal COMMAND --help` and the man pages have the same text. Unless its
 description states otherwise, a command exits with 0 on success, 1 on failure and 2 on a usage error.
 ";
 
@@ -99,19 +98,31 @@ fn describe(command: &Command, page: &mut String, tables: &mut BTreeMap<String, 
 }
 
 #[test]
-fn the_cli_page_is_current() {
+fn the_cli_pages_are_current() {
     let mut root = with_examples(Cli::command());
     root.build();
-    let mut page = format!("{CLI_HEAD}\n| Topic | Commands |\n| --- | --- |\n");
+    let mut page = format!("# CLI\n\n{GENERATED}\n\n{CLI_HEAD}\n| Topic | Commands |\n| --- | --- |\n");
     for (topic, names) in TOPICS {
-        let links: Vec<String> = names.iter().map(|name| format!("[{name}](#shoal-{name})")).collect();
+        let mut links = Vec::new();
+        // A command with subcommands has its own page. The others share that of their topic.
+        let mut pages: BTreeMap<String, (String, BTreeMap<String, String>)> = BTreeMap::new();
+        for name in names {
+            let command = root.find_subcommand(name).unwrap();
+            let title = if command.has_subcommands() { name } else { topic };
+            let file = format!("cli/{}.md", title.to_lowercase().replace(',', "").replace(' ', "-"));
+            links.push(format!("[{name}]({file}#shoal-{name})"));
+            let head = format!(
+                "# CLI: {title}\n\n{GENERATED}\n\nSee also [all commands and the global flags](../cli.md).\n"
+            );
+            let (text, tables) = pages.entry(file).or_insert((head, BTreeMap::new()));
+            describe(command, text, tables);
+        }
+        for (file, (text, _)) in pages {
+            assert_generated(&format!("docs/reference/{file}"), &text);
+        }
         page += &format!("| {topic} | {} |\n", links.join(", "));
     }
     page += &format!("\n## Global flags\n\nThese go before the command.\n{}", table(&root));
-    let mut tables = BTreeMap::new();
-    for name in TOPICS.iter().flat_map(|(_, names)| *names) {
-        describe(root.find_subcommand(name).unwrap(), &mut page, &mut tables);
-    }
     assert_generated("docs/reference/cli.md", &page);
 }
 
