@@ -40,6 +40,8 @@ fn two_daemons_on_one_machine_are_started_with_dockers_flags_and_files() -> Resu
     settings["default-address-pools"] = json!([{ "base": "10.211.0.0/16", "size": 26 }]);
     settings["default-ulimits"] = json!({ "nofile": { "Name": "nofile", "Soft": 700, "Hard": 900 } });
     settings["default-shm-size"] = json!("8M");
+    (settings["init"], settings["no-new-privileges"]) = (json!(true), json!(true));
+    (settings["default-cgroupns-mode"], settings["mtu"]) = (json!("private"), json!(1380));
     settings["log-opts"] = json!({ "max-file": "7" });
     fs::write(&file, settings.to_string())?;
     let mut first = machine.start("a", &[&USUAL[..], &["--config-file", &file]].concat())?;
@@ -87,6 +89,8 @@ fn two_daemons_on_one_machine_are_started_with_dockers_flags_and_files() -> Resu
 fn check_defaults(docker: impl Fn(&[&str]) -> Result<String>) -> Result<()> {
     let limits = "sh;-c;echo $(ulimit -n) $(busybox grep shm /proc/mounts | busybox grep -o 'size=[0-9]*k')";
     let inspected = "{{.HostConfig.ShmSize}} {{len .HostConfig.Ulimits}} {{.HostConfig.LogConfig.Config}}";
+    let process =
+        "sh;-c;echo $(($$ == 1)) $(busybox grep NoNewPrivs /proc/self/status) $(cat /sys/class/net/eth0/mtu)";
     docker(&["network", "create", "pooled"])?;
     for (line, expected) in [
         (
@@ -97,6 +101,12 @@ fn check_defaults(docker: impl Fn(&[&str]) -> Result<String>) -> Result<()> {
         (format!("run;--name=plain;test:1;{limits}"), "700 size=8192k"),
         (format!("run;--rm;--ulimit=nofile=800;--shm-size=64m;test:1;{limits}"), "800 size=65536k"),
         (format!("inspect;-f;{inspected};plain"), "8388608 1 map[max-file:7]"),
+        ("inspect;-f;{{.HostConfig.CgroupnsMode}} {{.HostConfig.Init}};plain".to_owned(), "private true"),
+        (format!("run;--rm;--network=pooled;test:1;{process}"), "0 NoNewPrivs: 1 1380"),
+        (
+            format!("run;--rm;--init=false;--security-opt=no-new-privileges=false;test:1;{process}"),
+            "1 NoNewPrivs: 0 1380",
+        ),
         ("rm;plain".to_owned(), "plain"),
         ("network;rm;pooled".to_owned(), "pooled"),
     ] {

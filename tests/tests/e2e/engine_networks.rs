@@ -64,13 +64,14 @@ fn node_reaches(cluster: &TestCluster, host: &str, name: &str) -> Result<()> {
 fn members_of_a_local_network_find_each_other_and_are_isolated_from_others() -> Result<()> {
     let cluster = start()?;
     shoal(&cluster, "network create -d bridge --ipv6 --subnet 10.81.0.0/24 --subnet fd00:81::/64 back")?;
-    shoal(&cluster, "network create -d bridge front")?;
+    shoal(&cluster, "network create -d bridge -o com.docker.network.bridge.name=br-front front")?;
     rejects(&cluster, "network create -d bridge --subnet 10.81.0.0/16 wide", "Pool overlaps")?;
     rejects(
         &cluster,
         "network create -d bridge -o com.docker.network.bridge.enable_icc=false icc",
         "enable_icc",
     )?;
+    cluster.sh_on("m1", "host", "ip address add 2001:db8:81::1/128 dev lo")?;
     let fixed = "--ip 10.81.0.10 --ip6 fd00:81::f00d --mac-address 02:42:0a:51:00:0a";
     let db = serve(&cluster, "db", &format!("--network back --network-alias app --hostname sql {fixed}"))?;
     // It listens only on the address of its host name.
@@ -87,9 +88,35 @@ fn members_of_a_local_network_find_each_other_and_are_isolated_from_others() -> 
     ensure!(db.resolve("store").is_err(), "a link is visible to another container");
     let (address, mac) =
         (endpoint(&cluster, "db", "back", "IPAddress")?, endpoint(&cluster, "db", "back", "MacAddress")?);
-    ensure!(address == "10.81.0.10" && db.sh("ip link show eth1")?.contains(&mac), "{address} {mac}");
+    ensure!(address == "10.81.0.10" && db.sh("ip link show eth0")?.contains(&mac), "{address} {mac}");
     node_reaches(&cluster, "127.0.0.1:8080", "web")?;
     node_reaches(&cluster, "10.81.0.10", "db")?;
+    ensure!(db.sh("ip address show eth0")?.contains("10.81.0.10/24"), "eth0 is not in the network");
+    let gateway = endpoint(&cluster, "stranger", "front", "Gateway")?;
+    ensure!(
+        cluster.sh_on("m1", "host", "ip address show br-front")?.contains(&gateway),
+        "the host is not {gateway}"
+    );
+    reaches(&cluster, &stranger, &format!("{gateway}:8080"), "web")?;
+    node_reaches(&cluster, "[::1]:8080", "web")?;
+    // It has an IPv6 address, but does not listen on it.
+    node_reaches(&cluster, "[2001:db8:81::1]:8080", "web")?;
+    let (id, long_name) = (id.trim(), "long-".repeat(20));
+    ensure!(
+        id.len() == 64
+            && shoal(&cluster, "exec db cat /proc/self/mountinfo")?.contains(&format!("/containers/{id}/")),
+        "{id}"
+    );
+    let linked = serve(&cluster, &long_name, &format!("--network back --link {id}:linked"))?;
+    reaches(&cluster, &linked, "linked", "db")?;
+    for command in [
+        format!("logs {id}"),
+        format!("exec {id} true"),
+        format!("top {}", &id[..25]),
+        format!("rm -f {long_name}"),
+    ] {
+        shoal(&cluster, &command)?;
+    }
     ensure!(stranger.resolve("db").is_err() && stranger.http("http://10.81.0.10/").is_err(), "not isolated");
     rejects(&cluster, "run --rm --network back --ip 10.81.0.10 test:1 true", "Address already in use")?;
     rejects(&cluster, "run --rm --network back --ip 10.99.0.1 test:1 true", "not a host address")?;
@@ -113,12 +140,17 @@ fn members_of_a_local_network_find_each_other_and_are_isolated_from_others() -> 
     reaches(&cluster, &web, "late", "late")?;
     shoal(&cluster, "network create --attachable wide")?;
     rejects(&cluster, "network create --scope local wide", "already exists in the cluster")?;
-    serve(&cluster, "brief", "--network wide")?;
-    shoal(&cluster, "rm -f brief")?;
+    let brief = serve(&cluster, &long_name, "--network wide --network-alias brief")?;
+    shoal(&cluster, "network connect wide late")?;
+    reaches(&cluster, &brief, "late", "late")?;
+    shoal(&cluster, "network disconnect wide late")?;
+    shoal(&cluster, &format!("rm -f {long_name}"))?;
     shoal(&cluster, "network rm wide")?;
     shoal(&cluster, "swarm leave --force")?;
     reaches(&cluster, &web, "late", "late")?;
     node_reaches(&cluster, "127.0.0.1:8080", "web")?;
+
+    node_reaches(&cluster, "[::1]:8080", "web")?;
 
     shoal(&cluster, "stop stranger")?;
     let waited = wait.wait_with_output()?;
@@ -155,6 +187,22 @@ fn containers_are_connected_and_disconnected_whether_they_run_or_not() -> Result
     reaches(&cluster, &inside, "www", "plain")?;
     shoal(&cluster, "network connect bridge plain")?;
     node_reaches(&cluster, "127.0.0.1:8080", "plain")?;
+
+    // The default route and the port follow from one network to the next.
+    shoal(&cluster, "network create -d bridge outer")?;
+    for change in ["connect outer", "disconnect bridge", "connect bridge", "disconnect outer"] {
+        shoal(&cluster, &format!("network {change} plain"))?;
+        ensure!(has_default_route(&plain)?, "no default route after `{change}`");
+        node_reaches(&cluster, "127.0.0.1:8080", "plain")?;
+    }
+
+    let both = "run --rm --network inner --network outer --add-host node:host-gateway test:1";
+    let (routes, hosts) = (
+        shoal(&cluster, &format!("{both} busybox ip route"))?,
+        shoal(&cluster, &format!("{both} cat /etc/hosts"))?,
+    );
+    ensure!(routes.lines().any(|line| line.starts_with("default") && line.contains("eth0")), "{routes}");
+    ensure!(hosts.matches("\tnode\n").count() == 1, "an IPv4-only container has: {hosts}");
 
     shoal(&cluster, "stop plain")?;
     shoal(&cluster, "network disconnect inner plain")?;

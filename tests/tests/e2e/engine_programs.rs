@@ -60,6 +60,7 @@ fn compose_runs_a_web_database_and_worker_project() -> Result<()> {
     fs::create_dir(&links)?;
     symlink(tests::cluster::program()?, links.join("docker"))?;
     run(&cluster, &mut script(&cluster, "cli_plugins.py", Some(&links))?)?;
+    run(&cluster, script(&cluster, "round_trips.py", Some(&clients))?.arg(links.join("docker")))?;
     cluster.finish()
 }
 
@@ -102,7 +103,8 @@ fn testcontainers_starts_a_container_waits_for_its_port_and_removes_it() -> Resu
     let cluster = TestCluster::standalone()?;
     cluster.load_busybox()?;
     let mut command = script(&cluster, "testcontainers_port.py", None)?;
-    run(&cluster, command.env("PYTHONPATH", library))?;
+    run(&cluster, command.env("PYTHONPATH", &library))?;
+    run(&cluster, script(&cluster, "testcontainers_nested.py", None)?.env("PYTHONPATH", library))?;
     cluster.finish()
 }
 

@@ -459,6 +459,11 @@ fn standalone_containers_of_the_released_binary_are_listed_and_controlled() -> R
     ] {
         cli(&cluster, &released, line)?;
     }
+    let has_local_networks = released_level()? >= 12;
+    if has_local_networks {
+        cli(&cluster, &released, "network create --scope local routed")?;
+        cli(&cluster, &released, "run -d --name web --network routed -p 8080:80 test:1 httpd -f -h /etc")?;
+    }
     // The CLI of 0.1 has no `create`.
     let body = r#"{"Image":"test:1"}"#;
     let mut docker = UnixStream::connect(cluster.node("m1").docker_socket())?;
@@ -485,6 +490,25 @@ fn standalone_containers_of_the_released_binary_are_listed_and_controlled() -> R
         "restart attached",
     ] {
         cli(&cluster, &current, line)?;
+    }
+    if has_local_networks {
+        cli(&cluster, &current, "network create --scope local bridged")?;
+        for change in ["network connect bridged web", "restart web"] {
+            cli(&cluster, &current, change)?;
+            cluster.wait_until("the port is served", SOON, || {
+                Ok(cluster
+                    .sh_on("m1", "host", "curl -sm5 --noproxy '*' http://127.0.0.1:8080/passwd")?
+                    .contains("root"))
+            })?;
+            for network in ["routed", "bridged"] {
+                cli(
+                    &cluster,
+                    &current,
+                    &format!("run --rm --network {network} test:1 wget -qO- http://web/passwd"),
+                )?;
+            }
+        }
+        cli(&cluster, &current, "rm -f web")?;
     }
     cluster.shoal(&["swarm", "leave", "--force"])?;
     ensure!(pid()? == before, "leaving restarted the running container");
