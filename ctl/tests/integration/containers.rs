@@ -56,7 +56,7 @@ async fn create_sends_the_options_and_writes_the_id_file_once() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("id");
     let line = format!("create --restart always --cidfile {} app:1", path.display());
-    let created = "c".repeat(25);
+    let created = proto::container_id::long(&"c".repeat(25));
     assert_eq!(shoal(&fake, &line).await, printed(&format!("{created}\n"), "shoal: warning: no swap\n", 0));
     assert_eq!(fs::read_to_string(&path).unwrap(), created);
     let again = shoal(&fake, &line).await;

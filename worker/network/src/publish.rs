@@ -72,7 +72,7 @@ impl Network {
         }
     }
 
-    /// Opens and closes relays as the ledger requires. A failure is logged once, and retried by the next call.
+    /// Opens and closes relays as the ledger requires. The first new failure is logged, and the next call retries all.
     pub(crate) async fn sync_relays(&self) {
         let mut relays = self.relays.lock().await;
         let mut wanted = self.ledger().relays();
@@ -83,6 +83,7 @@ impl Network {
         if wanted.is_empty() {
             return;
         }
+        let mut is_logged = false;
         let bound =
             self.host.run(|| wanted.into_iter().map(|relay| (relay, bind(relay))).collect::<Vec<_>>()).await;
         for (relay, socket) in
@@ -90,7 +91,8 @@ impl Network {
         {
             let origin = if relay.via_sandbox { &self.sandbox } else { &self.host };
             let opened = socket.and_then(|socket| OpenRelay::open(relay, socket, origin.clone()));
-            if let (Err(error), None) = (&opened, relays.get(&relay)) {
+            if let (Err(error), None, false) = (&opened, relays.get(&relay), is_logged) {
+                is_logged = true;
                 warn!(address = %relay.listen, %error, "cannot listen for IPv6 clients of a published port; retrying");
             }
             relays.insert(relay, opened.ok());

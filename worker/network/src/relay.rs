@@ -4,17 +4,18 @@ use std::collections::HashMap;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{Ipv4Addr, SocketAddrV6};
 use std::os::fd::AsRawFd;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use nix::libc::in6_pktinfo;
+use nix::sys::resource::{Resource, getrlimit};
 use nix::sys::socket::{
     ControlMessage, ControlMessageOwned, MsgFlags, SockaddrIn6, recvmsg, sendmsg, setsockopt, sockopt,
 };
 use socket2::{Domain, SockRef, Socket, Type};
 use tokio::io::{Interest, copy_bidirectional};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -22,8 +23,10 @@ use worker_core::network::{Protocol, Relay};
 
 use crate::namespace::Namespace;
 
-/// Bounds the file descriptors and the memory that the clients of all ports take from the daemon.
-static FLOWS: Semaphore = Semaphore::const_new(8192);
+/// The relays of a node, and the connections or UDP flows of all of them. A large port range or many clients must leave the
+/// daemon most of its file descriptors.
+static LISTENERS: LazyLock<Semaphore> = LazyLock::new(descriptor_share);
+static FLOWS: LazyLock<Semaphore> = LazyLock::new(descriptor_share);
 /// The connections or UDP flows of one port.
 const PORT_FLOWS_MAX: usize = 2048;
 const UDP_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -36,18 +39,22 @@ const ERROR_DELAY: Duration = Duration::from_millis(100);
 pub(crate) struct OpenRelay {
     stop: CancellationToken,
     task: JoinSet<()>,
+    _permit: SemaphorePermit<'static>,
 }
+
+/// A listening socket, with its share of [`LISTENERS`].
+pub(crate) struct Bound(Socket, SemaphorePermit<'static>);
 
 impl OpenRelay {
     /// Serves the socket from [`bind`], and connects from `origin`.
-    pub(crate) fn open(relay: Relay, socket: Socket, origin: Namespace) -> io::Result<Self> {
+    pub(crate) fn open(relay: Relay, Bound(socket, permit): Bound, origin: Namespace) -> io::Result<Self> {
         let (stop, mut task) = (CancellationToken::new(), JoinSet::new());
         if relay.protocol == Protocol::Tcp {
             task.spawn(serve_tcp(TcpListener::from_std(socket.into())?, relay, origin, stop.clone()));
         } else {
             task.spawn(serve_udp(Arc::new(UdpSocket::from_std(socket.into())?), relay, origin, stop.clone()));
         }
-        Ok(Self { stop, task })
+        Ok(Self { stop, task, _permit: permit })
     }
 
     /// Returns when the port is free.
@@ -58,7 +65,10 @@ impl OpenRelay {
 }
 
 /// Listens in the calling thread's namespace.
-pub(crate) fn bind(relay: Relay) -> io::Result<Socket> {
+pub(crate) fn bind(relay: Relay) -> io::Result<Bound> {
+    let permit = LISTENERS
+        .try_acquire()
+        .map_err(|_| io::Error::other("too many relayed ports: publish large ranges on 0.0.0.0"))?;
     let is_tcp = relay.protocol == Protocol::Tcp;
     let socket =
         Socket::new(Domain::IPV6, if is_tcp { Type::STREAM } else { Type::DGRAM }.nonblocking(), None)?;
@@ -71,7 +81,12 @@ pub(crate) fn bind(relay: Relay) -> io::Result<Socket> {
     if is_tcp {
         socket.listen(1024)?;
     }
-    Ok(socket)
+    Ok(Bound(socket, permit))
+}
+
+fn descriptor_share() -> Semaphore {
+    let limit = getrlimit(Resource::RLIMIT_NOFILE).map_or(1024, |(soft, _)| soft);
+    Semaphore::new(usize::try_from(limit / 8).unwrap_or(usize::MAX).min(8192))
 }
 
 async fn serve_tcp(listener: TcpListener, relay: Relay, origin: Namespace, stop: CancellationToken) {

@@ -191,3 +191,14 @@ async fn a_bridge_takes_no_interface_or_subnet_from_the_host() {
     Network::destroy(&world.config("node1")).await.unwrap();
     assert_eq!(ip(&world.host, "link show type bridge").await, "");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_port_range_cannot_exhaust_the_file_descriptors() {
+    let world = World::new().await;
+    let network = world.open("node1").await;
+    let server = receive(&member(&network, 2, 2).await, 53).await;
+    let ports: Vec<_> = (10_000..19_000).map(|number| port(Protocol::Udp, number, 53)).collect();
+    network.publish("c22", &ports).await.unwrap();
+    assert!((1..=8192).contains(&network.relay_addresses().await.len()));
+    assert_eq!(seen_over_udp(&world.peer, (HOST_IPV4, 18_999).into(), &server).await, PEER_IPV4);
+}
