@@ -12,7 +12,7 @@ pub use leader_transfer::{LeaderTransfer, take_over};
 pub use pre_vote::PreVoter;
 
 use crate::consensus::raft::{Member, RaftId};
-use leader_transfer::release;
+use leader_transfer::{news_of, release};
 use manager_core::cluster::elections::{Step, View, next};
 use openraft::{ServerState, metrics::RaftServerMetrics};
 use std::{collections::BTreeSet, time::Duration};
@@ -35,8 +35,24 @@ pub async fn run(voter: PreVoter) {
     let mut backers = BTreeSet::new();
     loop {
         if !may_stand(&metrics.borrow(), voter.me) {
-            if metrics.wait_for(|metrics| may_stand(metrics, voter.me)).await.is_err() {
+            if metrics
+                .wait_for(|metrics| may_stand(metrics, voter.me) || is_stale_leader(metrics))
+                .await
+                .is_err()
+            {
                 return;
+            }
+            let current = metrics.borrow_and_update().clone();
+            if is_stale_leader(&current) {
+                let term = current.vote.leader_id().term;
+                warn!(term, "leadership was superseded by this manager's own lease release; stepping down");
+                // Only a vote for another ID makes openraft step down. No manager has this one.
+                if voter.raft.append_entries(news_of(term, RaftId::MAX)).await.is_err()
+                    || metrics.changed().await.is_err()
+                {
+                    return;
+                }
+                continue;
             }
             // Until now it led, or had no vote.
             voter.signs.heard();
@@ -113,6 +129,12 @@ pub async fn run(voter: PreVoter) {
             }
         }
     }
+}
+
+/// Whether this manager won an election while its lease release for the next term was under way. Its followers then reply with
+/// a newer vote for this same manager. openraft adopts it without stepping down, and neither replicates nor campaigns again.
+fn is_stale_leader(metrics: &Metrics) -> bool {
+    metrics.state == ServerState::Leader && metrics.current_leader.is_none()
 }
 
 fn may_stand(metrics: &Metrics, me: RaftId) -> bool {
