@@ -481,7 +481,8 @@ fn standalone_containers_of_the_released_binary_are_listed_and_controlled() -> R
     restart(&cluster, "m1", &current)?;
     let listed = cluster.shoal(&["ps", "-a", "--format", "{{.Names}} {{.State}}"])?;
     let expected = ["attached running", "created created", "exited exited", "running running"];
-    ensure!(listed.lines().collect::<BTreeSet<_>>() == BTreeSet::from(expected), "{listed}");
+    let expected = expected.into_iter().chain(has_local_networks.then_some("web running"));
+    ensure!(listed.lines().collect::<BTreeSet<_>>() == expected.collect(), "{listed}");
     ensure!(pid()? == before, "the running container was restarted");
     for line in [
         "start exited created",
