@@ -74,6 +74,7 @@ pub fn create(args: &CreateArgs, surroundings: &Surroundings) -> Result<wire::Se
     ] {
         payloads::edit_uses(kind, uses, &[], (option, texts), &mut problems);
     }
+    docker_core::service::spell_constraints(&mut spec, &args.constraints);
     add_refused(&mut problems, || {
         let name = if spec.name.is_empty() { "unnamed".to_owned() } else { spec.name.clone() };
         let mut spec = wire::ServiceSpec { name, ..spec.clone() };

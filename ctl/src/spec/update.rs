@@ -51,6 +51,9 @@ pub fn edit(
         task.platforms.clear();
     }
     container(args, task.container.get_or_insert_default(), variable, &mut problems);
+    if !args.constraint_add.is_empty() || !args.constraint_rm.is_empty() {
+        docker_core::service::spell_constraints(spec, &args.constraint_add);
+    }
     // Digests that are looked up for a tag are written into the spec later, and do follow it.
     if spec.image_updates.is_some() && args.image.as_ref().is_some_and(|image| image.contains('@')) {
         problems.add(

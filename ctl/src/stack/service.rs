@@ -81,6 +81,10 @@ pub fn service_spec(
         // Never absent, which would keep the routes of the deployed service.
         routes: Some(routes::convert(service, stack, project, cx)),
     };
+    docker_core::service::spell_constraints(
+        &mut spec,
+        deploy.placement.constraints.iter().map(|it| &it.value),
+    );
     validate(spec.clone(), cx);
     // This moves the command, so it follows the validation of the command's entries.
     if service.clears_entrypoint {

@@ -51,13 +51,13 @@ pub(super) fn shop_of(name: &str, given: &[(&str, &str)]) -> (wire::StackSpec, V
     (spec, texts(report.errors()), texts(report.warnings()))
 }
 
-fn shop(text: &str) -> wire::StackSpec {
+pub(super) fn shop(text: &str) -> wire::StackSpec {
     let (spec, errors, _) = shop_of("f.yml", &[("f.yml", text)]);
     assert_eq!(errors, [""; 0]);
     spec
 }
 
-fn created(line: &str) -> wire::ServiceSpec {
+pub(super) fn created(line: &str) -> wire::ServiceSpec {
     let words = words::split(line).unwrap();
     let full = ["shoal", "service", "create"].map(String::from).into_iter().chain(words);
     let Command::Service(ServiceCommand::Create(args)) = Cli::try_parse_from(full).unwrap().command else {
@@ -127,7 +127,7 @@ networks: {front: }
          --publish 127.0.0.1:53:53/udp --publish target=90,published=9090,mode=host --health-cmd 'curl -f localhost' --health-interval 5s --health-timeout 2s --health-retries 4 \
          --health-start-period 60s --health-start-interval 500ms --log-driver json-file --log-opt max-size=5m --log-opt max-file=2 \
          --network name=shop_front,alias=web,alias=www --replicas 3 --label owner=me --label com.docker.stack.namespace=shop \
-         --label com.docker.stack.image=nginx:1.27 --constraint node.role==worker --placement-pref spread=node.labels.zone \
+         --label com.docker.stack.image=nginx:1.27 --constraint 'node.role == worker' --placement-pref spread=node.labels.zone \
          --replicas-max-per-node 2 --limit-cpu 0.5 --limit-memory 64m --limit-pids 50 --reserve-cpu 0.25 --reserve-memory 32m \
          --restart-condition on-failure --restart-delay 1s --restart-max-attempts 4 --restart-window 60s \
          --update-parallelism 2 --update-delay 3s --update-order start-first --update-failure-action rollback --update-monitor 9s \

@@ -99,8 +99,7 @@ impl TryFrom<wire::StackSpec> for StackSpec {
 }
 
 fn stack_service(wire: wire::StackService, problems: &mut Problems) -> Option<StackService> {
-    // A deployment keeps the client data of its services, so a stack stores none.
-    let spec = wire::ServiceSpec { client_data: String::new(), ..wire.spec.unwrap_or_default() };
+    let spec = wire.spec.unwrap_or_default();
     let subject = ErrorObject::new("service", &spec.name);
     let spec = problems.take_within(&subject, ServiceSpec::try_from(spec));
     let dependency = |wire: wire::StackDependency| {

@@ -58,7 +58,14 @@ fn dockers_client_leads_a_service_through_its_life() -> Result<()> {
 
         // What docker has no word for stays.
         cluster.shoal(&["service", "update", "-q", "--min-available", "1", "web"])?;
-        ask(&["service", "update", "--env-add", "B=2", "web"])?;
+        let typed = ["node.labels.a != 1", "node.labels.b  !=2"];
+        for constraint in typed {
+            cluster.shoal(&["service", "update", "-q", "--constraint-add", constraint, "web"])?;
+        }
+        let [one, other] = typed.map(|constraint| format!("--constraint-rm={constraint}"));
+        ask(&["service", "update", "--env-add", "B=2", &one, &other, "web"])?;
+        let placement = ask(&["service", "inspect", "-f", "{{json .Spec.TaskTemplate.Placement}}", "web"])?;
+        ensure!(!placement.contains("node.labels.a") && !placement.contains("node.labels.b"), "{placement}");
         let env = shown("{{.Spec.TaskTemplate.ContainerSpec.Env}}")?;
         // The client sends them in any order.
         ensure!(["[A=1 B=2]\n", "[B=2 A=1]\n"].contains(&env.as_str()), "{env}");

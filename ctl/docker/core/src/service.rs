@@ -22,6 +22,7 @@ mod spelling;
 pub use read::read;
 use schedule::{CronStatus, Schedule};
 pub use schedule::{outcome, overlap};
+pub use spelling::spell_constraints;
 
 /// One service.
 #[derive(Debug, Serialize)]

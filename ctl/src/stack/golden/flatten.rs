@@ -23,7 +23,7 @@ pub fn stack(stack: &StackSpec) -> Vec<String> {
     for service in &stack.services {
         let spec = service.spec.as_ref().unwrap();
         let name = &spec.name;
-        Node::of(&with_orders(service.clone())).expand(name, &mut lines);
+        Node::of(&as_released(service.clone())).expand(name, &mut lines);
         // `Debug` hides parts of these two messages.
         if let Some(query) = spec.autoscale.as_ref().and_then(|autoscale| autoscale.query.as_ref()) {
             lines.push(format!("{name} query: {:?}", (&query.url, &query.query, query.target, &query.login)));
@@ -38,8 +38,10 @@ pub fn stack(stack: &StackSpec) -> Vec<String> {
 }
 
 /// Replaces an unspecified order with stop-first, which released versions sent instead, and which their services keep.
-fn with_orders(mut service: StackService) -> StackService {
+/// Drops the spellings, which alone update no service.
+fn as_released(mut service: StackService) -> StackService {
     let spec = service.spec.as_mut().unwrap();
+    spec.client_data.clear();
     for config in spec.update.iter_mut().chain(&mut spec.rollback) {
         if config.order() == Order::Unspecified {
             config.set_order(Order::StopFirst);

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     requests::{
-        registry_login,
+        client_data, registry_login,
         stack::{self, Action, Applied, NewIds, Selection, StackObject},
     },
     state::{Change, Expect, ObjectId, State, Transaction},
@@ -51,7 +51,8 @@ pub fn deploy(
     ids: &NewIds,
     now: Timestamp,
 ) -> Result<Started, Problems> {
-    let Deployment { spec, contents, logins, origin, mut options } = deployment;
+    let Deployment { mut spec, contents, logins, origin, mut options } = deployment;
+    spec.services.iter_mut().for_each(|one| client_data::resolve(state, None, &mut one.spec));
     options.is_ordered &= state.records_releases();
     let known = state.stack_named(&spec.name);
     let latest = known.and_then(|stack| state.latest_release(stack.id));

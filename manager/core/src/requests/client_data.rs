@@ -4,7 +4,7 @@ use crate::state::State;
 use proto::model::{ServiceSpec, cluster::VOLUMES_LEVEL};
 
 /// Keeps the current data if the request has none. Drops it while a manager could not store it.
-pub(super) fn resolve(state: &State, current: Option<&ServiceSpec>, spec: &mut ServiceSpec) {
+pub(crate) fn resolve(state: &State, current: Option<&ServiceSpec>, spec: &mut ServiceSpec) {
     if state.cluster().is_none_or(|cluster| cluster.feature_level < VOLUMES_LEVEL) {
         spec.client_data.clear();
     } else if let Some(current) = current.filter(|_| spec.client_data.is_empty()) {
@@ -12,9 +12,33 @@ pub(super) fn resolve(state: &State, current: Option<&ServiceSpec>, spec: &mut S
     }
 }
 
+/// Replaces the data of `spec`, even if the request has none.
+pub(super) fn replace(spec: &mut ServiceSpec, requested: &ServiceSpec) {
+    // `resolve` would restore empty data.
+    let is_cleared = requested.client_data.is_empty() && !spec.client_data.is_empty();
+    spec.client_data = if is_cleared { "{}".to_owned() } else { requested.client_data.clone() };
+}
+
 #[cfg(test)]
 mod tests {
-    use crate::testing::{TestHarness, service};
+    use crate::testing::{TestHarness, service, stack};
+
+    #[test]
+    fn a_deployment_applies_client_data_only_with_another_change() {
+        for (level, expected) in [(12, [""; 4]), (13, ["a", "a", "c", "{}"])] {
+            let mut harness = TestHarness::new();
+            harness.edit_cluster(|cluster| cluster.feature_level = level);
+            let stored =
+                [("app:1", "a"), ("app:1", "b"), ("app:2", "c"), ("app:3", "")].map(|(image, data)| {
+                    let shop = stack("shop").service(service("web").image(image)).client_data(data);
+                    harness.deploy(shop, false).unwrap();
+                    let recorded = &harness.state.stack_named(&"shop".parse().unwrap()).unwrap().spec;
+                    assert_eq!(recorded.services[0].spec.client_data, "");
+                    harness.state.service_named(&"web".parse().unwrap()).unwrap().spec.client_data.clone()
+                });
+            assert_eq!(stored, expected);
+        }
+    }
 
     #[test]
     fn client_data_needs_level_13_replaces_no_task_and_survives_other_clients() {

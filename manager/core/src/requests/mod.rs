@@ -7,7 +7,7 @@
 mod aliases;
 pub mod attachment;
 mod autoscale;
-mod client_data;
+pub(crate) mod client_data;
 pub mod cluster;
 pub mod connection;
 pub mod container;

@@ -219,6 +219,7 @@ pub(crate) fn apply_selected(
         false => Some(one),
     };
     spec.services = spec.services.into_iter().filter_map(as_applied).collect();
+    spec.services.iter_mut().for_each(|one| one.spec.client_data.clear());
     let id = known.map_or(ids.stack, |stack| stack.id);
     let stack = Stack {
         id,
@@ -469,6 +470,8 @@ impl Work {
         let updated = match stack_payloads::job_with_contents(&present, &spec, self.now) {
             Some(followed) => Ok(followed),
             None => {
+                // Client data alone is no change, because an update would run a job again.
+                super::client_data::replace(&mut spec, &asked.spec);
                 let spec =
                     if asked.keep_scale { autoscale::with_present_number(&present, spec) } else { spec };
                 service::update_to(&self.scratch, &present, present.version, spec, Claims::Deferred, self.now)

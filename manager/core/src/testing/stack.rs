@@ -33,6 +33,12 @@ impl StackBuilder {
         self
     }
 
+    /// Sets the client data of the last service.
+    pub fn client_data(mut self, data: &str) -> Self {
+        data.clone_into(&mut self.last().spec.client_data);
+        self
+    }
+
     /// Lets the last service wait for another one.
     pub fn after(mut self, service: &str, condition: StackCondition) -> Self {
         let service = service.parse().expect("a valid name");

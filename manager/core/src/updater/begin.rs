@@ -49,7 +49,7 @@ pub fn begin_update(service: &Service, spec: ServiceSpec, now: Timestamp) -> Ser
     let as_large = ServiceSpec { client_data: before.client_data.clone(), ..as_large(&spec, before) };
     let scaled_only = as_large == **before;
     let beside_tasks = ServiceSpec { labels: before.labels.clone(), ..as_large } == **before;
-    let changed = spec != **before;
+    let changed = ServiceSpec { client_data: before.client_data.clone(), ..spec.clone() } != **before;
     if !spec.needs_new_tasks(before) {
         let previous = if scaled_only { service.previous.clone() } else { Some(previous_of(service)) };
         let rollout = go_on(service.rollout.as_ref(), changed && beside_tasks, now);

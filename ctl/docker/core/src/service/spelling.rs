@@ -11,7 +11,7 @@ use super::{
 use crate::{members, unsupported::is_unset};
 use proto::{model, wire};
 use serde_json::{Map, Value};
-use std::mem::take;
+use std::{collections::HashMap, mem::take};
 
 /// Bounds the cost of an inspect, which may verify each spelling separately.
 const SPELLINGS_MAX: usize = 32;
@@ -29,6 +29,28 @@ pub(super) fn record(sent: &Value, spec: &wire::ServiceSpec) -> Map<String, Valu
         collect("", sent, &normalized, &mut spellings);
     }
     spellings.into_iter().take(SPELLINGS_MAX).collect()
+}
+
+/// Records how a user typed the constraints of a normalized spec, and keeps the spellings of its other constraints. Docker's
+/// client removes a constraint only by its exact text.
+pub fn spell_constraints<'a>(spec: &mut wire::ServiceSpec, typed: impl IntoIterator<Item = &'a String>) {
+    const POINTER: &str = "/TaskTemplate/Placement/Constraints";
+    let Some(task) = &spec.task else { return };
+    let mut spellings: Map<String, Value> = serde_json::from_str(&spec.client_data).unwrap_or_default();
+    let mut texts: Vec<String> =
+        spellings.remove(POINTER).and_then(|list| serde_json::from_value(list).ok()).unwrap_or_default();
+    texts.extend(typed.into_iter().cloned());
+    let keyed = |text: String| Some((text.parse::<model::Constraint>().ok()?.to_string(), text));
+    let texts: HashMap<String, String> = texts.into_iter().filter_map(keyed).collect();
+    let spelled: Vec<String> =
+        task.constraints.iter().map(|it| texts.get(it).unwrap_or(it).clone()).collect();
+    if spelled != task.constraints && spelled.concat().len() <= VALUE_BYTES_MAX {
+        spellings.insert(POINTER.to_owned(), spelled.into());
+    }
+    // Empty data would keep the current spellings.
+    if !spellings.is_empty() || !spec.client_data.is_empty() {
+        spec.client_data = Value::Object(spellings).to_string();
+    }
 }
 
 /// Converts a stored spec, with those of its spellings that are still valid.

@@ -25,6 +25,18 @@ fn a_paused_update_begins_no_slot_and_goes_on_when_resumed() {
 }
 
 #[test]
+fn an_update_that_changes_only_a_spelling_resumes_a_paused_rollout() {
+    let (mut harness, id) = harness(slowly());
+    harness.edit_cluster(|cluster| cluster.feature_level = 13);
+    harness.update_image(id, "app:2");
+    harness.run_for(Duration::from_secs(1));
+    harness.control(id, Control::Pause).unwrap();
+    harness.update(id, |spec| spec.client_data = "data".into());
+    harness.settle();
+    assert_eq!(images(&harness, id), "app:2 x4");
+}
+
+#[test]
 fn a_cancelled_update_goes_back_and_leaves_nothing_to_go_back_to() {
     let (mut harness, id) = harness(slowly());
     harness.update_image(id, "app:2");
