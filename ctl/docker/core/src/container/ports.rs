@@ -143,6 +143,7 @@ pub(crate) fn bound(
             problems.add(FIELD, format!("cannot bind the range `{target}`: add one entry for each port"));
             continue;
         }
+        let pairs: BTreeSet<_> = bindings.iter().map(|it| (it.host_ip.as_str(), &it.host_port)).collect();
         for PortBinding { host_ip, host_port } in bindings {
             let host_ports = if host_port.is_empty() { Ok(0..=0) } else { range(host_port) };
             let Some(host_ports) = problems.take(FIELD, host_ports) else { continue };
@@ -150,8 +151,10 @@ pub(crate) fn bound(
             if first != last {
                 options.host_port_ranges.insert(name(*targets.start(), protocol), PortRange { first, last });
             }
-            // A port without an address is published for both IPv4 and IPv6.
-            let is_wildcard = [ANY_ADDRESS, "::"].contains(&host_ip.as_str());
+            // One wildcard alone excludes the other IP family. Both are one port without an address.
+            let wildcards = [ANY_ADDRESS, "::"];
+            let is_wildcard = wildcards.contains(&host_ip.as_str())
+                && wildcards.iter().all(|wildcard| pairs.contains(&(*wildcard, host_port)));
             let port = PublishedPort {
                 protocol: protocol.into(),
                 target: *targets.start(),
@@ -205,6 +208,16 @@ mod tests {
     fn malformed_ports_are_rejected() {
         for text in ["", "http", "65536", "2-1", "1-", "80/dccp"] {
             assert!(parse(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_wildcard_of_one_ip_family_excludes_the_other() {
+        for (sent, expected) in [(&["0.0.0.0"][..], "0.0.0.0"), (&["::"], "::"), (&["::", "0.0.0.0"], "")] {
+            let bindings = sent.iter().map(|ip| PortBinding { host_ip: (*ip).into(), ..Default::default() });
+            let bindings = [("80/tcp".to_owned(), bindings.collect())].into();
+            let ports = bound(&bindings, &mut ContainerOptions::default(), &mut Problems::default());
+            assert_eq!(ports.iter().map(|port| &port.host_ip).collect::<Vec<_>>(), [expected]);
         }
     }
 
