@@ -66,7 +66,7 @@ fn short(text: &str) -> Result<Vec<PublishedPort>, PublishError> {
             _ => (None, text),
         },
     };
-    let host_ip = host_ip.map(str::parse::<HostIp>).transpose()?;
+    let host_ip = host_ip.map(HostIp::parse_with_loopback).transpose()?;
     // A subnet has a slash too.
     let (published, target) = ports.rsplit_once(':').unwrap_or(("", ports));
     if published.contains(':') {
@@ -128,7 +128,7 @@ fn long(text: &str) -> Result<PublishedPort, PublishError> {
             ("protocol", value) => found.protocol = protocol(value)?.into(),
             ("mode", value) => found.mode = mode(value)?.into(),
             // With a hyphen as the other options have it, with a low line as Compose files have it.
-            ("host-ip" | "host_ip", value) => found.host_ip = value.parse::<HostIp>()?.to_string(),
+            ("host-ip" | "host_ip", value) => found.host_ip = HostIp::parse_with_loopback(value)?.to_string(),
             ("traffic", "cluster") => found.traffic = Traffic::Cluster.into(),
             ("traffic", "local-first") => found.traffic = Traffic::LocalFirst.into(),
             ("traffic", other) => return Err(PublishError::Traffic(other.to_owned())),
@@ -245,7 +245,7 @@ mod tests {
             ("eth0:80:80", "invalid host IP `eth0`"),
             ("fd00::5:80:80", "in brackets"),
             ("[fd00::5", "in brackets"),
-            ("[::1]:80:80", "use 127.0.0.1"),
+            ("[fe80::1]:80:80", "link-local"),
             ("target=80,traffic=near", "expected cluster, or local-first"),
             ("80-70", "FIRST-LAST"),
             ("80-81:90-95", "different lengths"),

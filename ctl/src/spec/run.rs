@@ -6,7 +6,7 @@ use crate::{
         run::CreateArgs,
         service::{self, ProcessArgs, TaskArgs, WaitArgs},
     },
-    parse::{bind, entrypoint, standalone, tmpfs},
+    parse::{bind, entrypoint, publish, standalone, tmpfs},
 };
 use docker_core::container::create::stop_timeout_ms;
 use proto::{
@@ -65,6 +65,9 @@ pub fn create_container(
     let is_valid = created.is_some();
     let mut spec = created.unwrap_or_default();
     spec.name = name.map(String::from).unwrap_or_default();
+    // The daemon validates the ports, because services have stricter rules.
+    let port = |text: &str| publish::parse(&standalone::ephemeral_port(text).0);
+    spec.ports = each(&mut problems, "--publish", &args.network.publish, port).concat();
     let task = spec.task.get_or_insert_default();
     set_resources(args, task, &mut options, &mut problems);
     let endpoints = endpoints::apply(&args.network, task, &mut options, &mut problems);
@@ -142,7 +145,7 @@ fn as_service(
         constraints: Vec::new(),
         preferences: Vec::new(),
         generic_resources: Vec::new(),
-        publish: args.network.publish.iter().map(|text| standalone::ephemeral_port(text).0).collect(),
+        publish: Vec::new(),
         routes: Vec::new(),
         networks: Vec::new(),
         task: TaskArgs { container: args.container.clone(), limit_memory, process, ..Default::default() },

@@ -1,10 +1,10 @@
 //! The addresses of a node at which a port is published: one, or all within a subnet.
 
-use ipnet::{IpNet, Ipv4Net};
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::{Deserialize, Serialize};
 use std::{
     fmt,
-    net::{IpAddr, Ipv4Addr},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
     str::FromStr,
 };
 
@@ -25,7 +25,7 @@ pub enum HostIpError {
     },
     /// The kernel does not let such packets leave the loopback.
     #[error(
-        "cannot forward traffic for ::1 to a container: use 127.0.0.1, which is also reachable only from the node"
+        "cannot forward traffic for ::1 to a service: use 127.0.0.1, which is also reachable only from the node"
     )]
     Loopback,
     /// Routers do not forward from or to such addresses (RFC 4291, 2.5.6).
@@ -36,6 +36,17 @@ pub enum HostIpError {
 impl HostIp {
     /// Every IPv4 address.
     pub const ANY_IPV4: Self = Self(IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::UNSPECIFIED, 0)));
+
+    /// `::1`, which only the relay of a standalone container can serve.
+    pub const IPV6_LOOPBACK: Self = Self(IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::LOCALHOST, 128)));
+
+    /// Parses a host IP, and also accepts [`Self::IPV6_LOOPBACK`].
+    pub fn parse_with_loopback(text: &str) -> Result<Self, HostIpError> {
+        match text.parse() {
+            Err(HostIpError::Loopback) => Ok(Self::IPV6_LOOPBACK),
+            parsed => parsed,
+        }
+    }
 
     /// Whether a port is published at this address of a node.
     pub fn contains(self, address: IpAddr) -> bool {

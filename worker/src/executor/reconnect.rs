@@ -147,7 +147,9 @@ async fn publish(node: &Node, task: &str, ports: Vec<HostPort>) -> Result<Vec<Ho
         match published {
             Ok(()) => return Ok(ports),
             Err(NetworkError::Ledger(
-                error @ (NetworkLedgerError::PortTaken { .. } | NetworkLedgerError::PortTwice { .. }),
+                error @ (NetworkLedgerError::PortTaken { .. }
+                | NetworkLedgerError::PortTwice { .. }
+                | NetworkLedgerError::NoRelay(_)),
             )) => error.to_string(),
             Err(error) => return Err(error.into()),
         }

@@ -83,6 +83,9 @@ pub(super) async fn publish(
     if fixed().count() > keys.len() || others.iter().any(is_shared) {
         node.ledger.require_latest_format("publishing one port number on several host addresses")?;
     }
+    if ports.iter().any(|port| port.host_ip == Some(HostIp::IPV6_LOOPBACK)) {
+        node.ledger.require_latest_format("publishing a port on ::1")?;
+    }
     taken.extend(others.iter().map(HostPort::key));
     let is_free = |protocol, port| {
         let key = key(protocol, port);

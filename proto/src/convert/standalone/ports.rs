@@ -21,9 +21,12 @@ pub(super) fn requested(wires: &[wire::PublishedPort], problems: &mut Problems) 
     let mut ports: Vec<PublishedPort> = Vec::new();
     for wire in wires {
         // Only ingress ports may omit the published port.
-        let wire = wire::PublishedPort { mode: wire::published_port::Mode::Ingress.into(), ..wire.clone() };
+        let mut wire =
+            wire::PublishedPort { mode: wire::published_port::Mode::Ingress.into(), ..wire.clone() };
+        // Services reject ::1. An invalid address stays, and is reported with the port's other errors.
+        let host_ip = HostIp::parse_with_loopback(&wire.host_ip).ok().inspect(|_| wire.host_ip.clear());
         let Some(port) = port::port(OPTION, &wire, problems) else { continue };
-        let port = PublishedPort { mode: PortMode::Host, traffic: PortTraffic::default(), ..port };
+        let port = PublishedPort { mode: PortMode::Host, traffic: PortTraffic::default(), host_ip, ..port };
         let can_merge =
             |known: &PublishedPort| known.target == port.target && is_wildcard(known) && is_wildcard(&port);
         let is_same = |known: &PublishedPort| {

@@ -293,6 +293,9 @@ impl Ledger {
         let mut wanted = PortPaths::default();
         for port in ports {
             let (key, mut is_shared) = (port.key(), false);
+            if port.host_ip == Some(HostIp::IPV6_LOOPBACK) && !can_share(port, &held.attachment) {
+                return Err(LedgerError::NoRelay(key));
+            }
             for other in self.holdings.values() {
                 let is_self = other.attachment.task == task;
                 let paths = if is_self { &wanted } else { &other.ports };

@@ -69,6 +69,9 @@ impl PortPaths {
             _ => None,
         };
         self.relays.extend(relay);
+        if port.host_ip == Some(HostIp::IPV6_LOOPBACK) {
+            return;
+        }
         let is_relayed = relay.is_some() && ipv4_only.contains(&port.target_key());
         // The host has only IPv4 routes through the sandbox.
         if is_relayed || (via_sandbox && is_shared) {

@@ -93,4 +93,9 @@ pub enum LedgerError {
         /// The port.
         port: PortKey,
     },
+    /// A port on `::1` cannot be relayed.
+    #[error(
+        "cannot publish port {0} on ::1, which requires TCP or UDP and a local bridge network: use 127.0.0.1"
+    )]
+    NoRelay(PortKey),
 }
