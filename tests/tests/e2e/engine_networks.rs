@@ -68,8 +68,8 @@ fn members_of_a_local_network_find_each_other_and_are_isolated_from_others() -> 
     rejects(&cluster, "network create -d bridge --subnet 10.81.0.0/16 wide", "Pool overlaps")?;
     rejects(
         &cluster,
-        "network create -d bridge -o com.docker.network.bridge.enable_icc=false icc",
-        "enable_icc",
+        "network create -d bridge -o com.docker.network.bridge.inhibit_ipv4=true bare",
+        "inhibit_ipv4",
     )?;
     cluster.sh_on("m1", "host", "ip address add 2001:db8:81::1/128 dev lo")?;
     let fixed = "--ip 10.81.0.10 --ip6 fd00:81::f00d --mac-address 02:42:0a:51:00:0a";
@@ -77,7 +77,10 @@ fn members_of_a_local_network_find_each_other_and_are_isolated_from_others() -> 
     // It listens only on the address of its host name.
     let bound = "--ip 10.81.0.20 -e BIND=10.81.0.20: -p 8080:80";
     let web = serve(&cluster, "web", &format!("--network back --network-alias app --link db:store {bound}"))?;
-    let stranger = serve(&cluster, "stranger", "--network front")?;
+    let stranger = serve(&cluster, "stranger", "--network front -p 127.0.0.1:8089:80 -p [::1]:8089:80")?;
+    node_reaches(&cluster, "127.0.0.1:8089", "stranger")?;
+    node_reaches(&cluster, "[::1]:8089", "stranger")?;
+    rejects(&cluster, "service create -p [::1]:8089:80 test:1", "use 127.0.0.1")?;
 
     let id = shoal(&cluster, "inspect --format {{.Id}} db")?;
     for host in ["db", "sql", "store", "db.back", &id[..12], "[fd00:81::f00d]"] {

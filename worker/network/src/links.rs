@@ -198,9 +198,14 @@ impl Links {
     }
 
     /// Makes a link a port of a bridge. With `br_netfilter`, a container reaches its own published port only in hairpin mode.
-    pub(crate) async fn add_to_bridge(&self, link: &Link, bridge: &Link) -> Result<(), LinkError> {
+    pub(crate) async fn add_to_bridge(
+        &self,
+        link: &Link,
+        bridge: &Link,
+        is_isolated: bool,
+    ) -> Result<(), LinkError> {
         self.change(link, LinkUnspec::new_with_index(link.index).controller(bridge.index).build()).await?;
-        self.change(link, LinkBridgePort::new(link.index).hairpin(true).build()).await
+        self.change(link, LinkBridgePort::new(link.index).hairpin(true).isolated(is_isolated).build()).await
     }
 
     /// Gives a link an alias.

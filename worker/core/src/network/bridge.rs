@@ -24,6 +24,10 @@ pub struct Bridge {
     pub mtu: Option<u16>,
     /// Whether its containers reach only each other.
     pub internal: bool,
+    /// Whether its containers can connect to each other.
+    pub icc: bool,
+    /// Whether outbound packets get the host's address.
+    pub masquerade: bool,
 }
 
 impl Bridge {

@@ -58,6 +58,7 @@ impl Ruleset {
         rules.extend(
             self.bridges
                 .values()
+                .filter(|bridge| bridge.icc)
                 .map(|Bridge { name, .. }| format!("iifname {name:?} oifname {name:?} accept")),
         );
         rules.push("ct state invalid drop".to_owned());
@@ -121,7 +122,9 @@ impl Ruleset {
             rules.push(format!("oifname {name:?} ip saddr 127.0.0.0/8 masquerade"));
             for gateway in bridge.gateways() {
                 let source = format!("{} saddr {}", family(gateway.addr()), gateway.trunc());
-                rules.push(format!("{source} oifname != {{ {name:?}, \"lo\" }} masquerade"));
+                if bridge.masquerade {
+                    rules.push(format!("{source} oifname != {{ {name:?}, \"lo\" }} masquerade"));
+                }
                 // The reply from a neighbor's published port must pass the host.
                 rules.push(format!("{source} oifname {name:?} ct status dnat masquerade"));
             }

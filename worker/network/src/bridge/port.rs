@@ -48,7 +48,7 @@ impl Network {
         let (inside, external) = (Links::of(&namespace).await?, attachment.external_addresses());
         for port in &attachment.bridges {
             let bridge = bridges.get(&port.network).ok_or(NetworkError::NoBridge(port.network))?;
-            let bridge = self.host_links.expect(&bridge.name).await?;
+            let (icc, bridge) = (bridge.icc, self.host_links.expect(&bridge.name).await?);
             let (name, peer) = (port.link(&attachment.task), port.interface.to_string());
             let present = match self.host_links.find(&name).await?.zip(inside.find(&peer).await?) {
                 Some((link, _)) => link,
@@ -62,7 +62,7 @@ impl Network {
                 }
             };
             if !is_port_of(&present, &bridge) {
-                self.plug(&name, port, (&namespace, &inside), &bridge).await?;
+                self.plug(&name, port, (&namespace, &inside), &bridge, icc).await?;
             }
             let link = inside.expect(&peer).await?;
             for held in port.addresses.iter().filter(|held| external.contains(held)) {
@@ -116,6 +116,7 @@ impl Network {
         port: &BridgePort,
         (namespace, inside): (&Namespace, &Links),
         bridge: &Link,
+        icc: bool,
     ) -> Result<(), NetworkError> {
         sysctl::apply(namespace, settings(port)).await?;
         let peer = inside.expect(&port.interface.to_string()).await?;
@@ -125,7 +126,7 @@ impl Network {
             inside.put_subnet_address(&peer, held.address, held.prefix).await?;
         }
         let link = self.host_links.expect(name).await?;
-        self.host_links.add_to_bridge(&link, bridge).await?;
+        self.host_links.add_to_bridge(&link, bridge, !icc).await?;
         self.host_links.set_up(&link).await?;
         // The kernel defers carrier changes by up to a second, unless the link is queried.
         self.host_links.find(name).await?;

@@ -16,11 +16,22 @@ use crate::world::{
     HOST_IPV4, HOST_IPV6, PEER_IPV4, PEER_IPV6, World, adopted, inside, ip, port, run, sysctl,
 };
 
-/// Bridge 1 has IPv6, and bridge 3 is internal.
+/// Bridge 1 has IPv6, bridge 3 is internal, and bridge 4 has neither ICC nor masquerading.
 fn bridge(number: u8) -> (NetworkId, Bridge) {
     let (name, ipv4) = (format!("br{number}"), format!("10.{number}.0.1/24").parse().unwrap());
     let ipv6 = (number == 1).then(|| "fd00:1::1/64".parse().unwrap());
-    (NetworkId::from_bits(number.into()), Bridge { name, ipv4, ipv6, mtu: None, internal: number == 3 })
+    (
+        NetworkId::from_bits(number.into()),
+        Bridge {
+            name,
+            ipv4,
+            ipv6,
+            mtu: None,
+            internal: number == 3,
+            icc: number != 4,
+            masquerade: number != 4,
+        },
+    )
 }
 
 /// Adds the container `cBRIDGEHOST`.
@@ -90,6 +101,15 @@ async fn members_reach_each_other_and_the_outside_but_no_other_network_or_daemon
     ip(&world.peer, &format!("route add 10.0.0.0/8 via {HOST_IPV4}")).await;
     assert!(is_silent(&world.peer, at("10.1.0.2:80")).await);
     assert!(is_silent(&web, at("172.30.0.2:80")).await);
+
+    let (alone, neighbor) = (member(&network, 4, 2).await, member(&network, 4, 3).await);
+    let hidden = listen(&neighbor, 80).await;
+    seen_over_tcp(&world.host, at("10.4.0.3:80"), &hidden).await;
+    assert_eq!(seen_over_tcp(&alone, (PEER_IPV4, 80).into(), &outside).await.to_string(), "10.4.0.2");
+    assert!(ip(&world.host, "-d link show master br4").await.contains("isolated on"));
+    ip(&alone, "route add 10.4.0.3 via 10.4.0.1").await;
+    ip(&neighbor, "route add 10.4.0.2 via 10.4.0.1").await;
+    assert!(connect(&alone, at("10.4.0.3:80")).await.is_err());
 
     // Only the second datagram arrives: the first is for the VXLAN port.
     let (tunnel, control) = (receive(&world.peer, 4789).await, receive(&world.peer, 4790).await);

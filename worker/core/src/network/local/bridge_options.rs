@@ -3,8 +3,11 @@
 use ipnet::Ipv6Net;
 use proto::model::{Problems, field_path as field};
 
+use super::request::{DOCKER_OPTION, normalized};
 use super::{LocalNetwork, LocalNetworks};
 
+pub(super) const ICC: &str = "bridge.enable_icc";
+pub(super) const MASQUERADE: &str = "bridge.enable_ip_masquerade";
 const NAME_KEYS: [&str; 2] = ["com.docker.network.bridge.name", "bridge.name"];
 const NAME_OPTION: &str = "--opt com.docker.network.bridge.name";
 
@@ -35,6 +38,13 @@ pub(super) fn apply(
         if network.ipv6_range.is_some() {
             problems.add(field::IP_RANGE, format!("cannot use an IPv6 range: {obstacle}"));
         }
+        for option in [ICC, MASQUERADE] {
+            // An internal network is never masqueraded.
+            if is_off(network, option) && (option == ICC || !network.spec.internal) {
+                problems
+                    .add(format!("--opt {DOCKER_OPTION}{option}"), format!("cannot be false: {obstacle}"));
+            }
+        }
         return problems.finish(());
     }
     // The documented firewall rules match `sh*`.
@@ -50,6 +60,14 @@ pub(super) fn apply(
     }
     (network.bridge_name, network.is_routed) = (Some(name), false);
     problems.finish(())
+}
+
+/// Whether a boolean driver option is false.
+pub(super) fn is_off(network: &LocalNetwork, option: &str) -> bool {
+    let mut options = network.options.iter();
+    options.any(|(key, value)| {
+        key.strip_prefix(DOCKER_OPTION).unwrap_or(key) == option && normalized(value) == "false"
+    })
 }
 
 /// The name goes into nftables rules and sysctl paths.

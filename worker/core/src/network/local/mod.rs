@@ -72,6 +72,8 @@ impl LocalNetwork {
             ipv6: self.ipv6.map(|pool| Ipv6Net::new_assert(pool.gateway, pool.subnet.prefix_len())),
             mtu: self.spec.mtu,
             internal: self.spec.internal,
+            icc: !bridge_options::is_off(self, bridge_options::ICC),
+            masquerade: !bridge_options::is_off(self, bridge_options::MASQUERADE),
         })
     }
 

@@ -12,6 +12,7 @@ use proto::model::{
 };
 use proto::wire;
 
+use super::bridge_options::{ICC, MASQUERADE};
 use super::{
     AddressPool, LocalNetwork, LocalNetworkError, LocalNetworks, bridge_options, is_predefined, pool,
 };
@@ -19,13 +20,11 @@ use crate::network::choice::overlap;
 use crate::network::endpoint::BRIDGE;
 
 /// The prefix of Docker's driver options.
-const DOCKER_OPTION: &str = "com.docker.network.";
+pub(super) const DOCKER_OPTION: &str = "com.docker.network.";
 
 /// Options, without [`DOCKER_OPTION`], of which only Docker's default value is supported.
-const FIXED_OPTIONS: [(&str, &str); 9] = [
+const FIXED_OPTIONS: [(&str, &str); 7] = [
     ("bridge.default_bridge", "false"),
-    ("bridge.enable_icc", "true"),
-    ("bridge.enable_ip_masquerade", "true"),
     ("bridge.gateway_mode_ipv4", "nat"),
     ("bridge.gateway_mode_ipv6", "nat"),
     ("bridge.host_binding_ipv4", "0.0.0.0"),
@@ -181,9 +180,8 @@ fn apply_options(requested: &mut wire::NetworkSpec, problems: &mut Problems) {
         match (short, normalized(&value), fixed) {
             ("mtu" | "driver.mtu", ..) => requested.mtu = problems.take(&option, value.parse::<u32>()),
             ("enable_ipv6", "true", _) => requested.ipv6 = true,
-            ("enable_ipv6", "false", _) => {}
-            ("enable_ipv6", ..) => problems.add(option, "expected true or false"),
-            ("bridge.enable_ip_masquerade", "false", _) if requested.internal => {}
+            ("enable_ipv6" | ICC | MASQUERADE, "true" | "false", _) => {}
+            ("enable_ipv6" | ICC | MASQUERADE, ..) => problems.add(option, "expected true or false"),
             ("bridge.name", ..) if requested.driver == "bridge" => {}
             (_, given, Some(supported)) if given == supported => {}
             (_, _, Some(supported)) => problems.add(option, format!("only `{supported}` is supported")),
@@ -196,7 +194,7 @@ fn apply_options(requested: &mut wire::NetworkSpec, problems: &mut Problems) {
 }
 
 /// Returns `true` or `false` for Go's spellings of a boolean, and any other value unchanged.
-fn normalized(value: &str) -> &str {
+pub(super) fn normalized(value: &str) -> &str {
     match value {
         "1" | "t" | "T" | "TRUE" | "True" => "true",
         "0" | "f" | "F" | "FALSE" | "False" => "false",

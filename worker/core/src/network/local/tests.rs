@@ -84,10 +84,17 @@ fn driver_options_are_applied_or_rejected() {
     };
     assert_eq!(with_option("driver.mtu", "1400").unwrap().spec.mtu, Some(1400));
     assert!(with_option("enable_ipv6", "1").unwrap().ipv6.is_some());
-    assert!(with_option("bridge.enable_icc", "True").is_ok());
+    for (value, expected) in [("True", true), ("0", false)] {
+        let bridge = |key| with_option(key, value).unwrap().bridge().unwrap();
+        assert_eq!(
+            [bridge("bridge.enable_icc").icc, bridge("bridge.enable_ip_masquerade").masquerade],
+            [expected; 2]
+        );
+    }
     assert_eq!(with_option("bridge.name", "br0").unwrap().bridge().unwrap().name, "br0");
     for (key, value) in [
-        ("bridge.enable_icc", "false"),
+        ("bridge.enable_icc", "no"),
+        ("bridge.inhibit_ipv4", "true"),
         ("bridge.name", "eth0"),
         ("bridge.name", "a\" drop"),
         ("bridge.name", "all"),
