@@ -18,6 +18,9 @@ use tower::{ServiceExt, util::BoxCloneSyncService};
 /// What answers the daemon's own socket.
 pub type Door = BoxCloneSyncService<Request<tonic::body::Body>, Response<tonic::body::Body>, Infallible>;
 
+/// Takes the type of the pruned objects and the reclaimed bytes.
+type PruneEvent = dyn Fn(&str, u64) + Send + Sync;
+
 /// The largest answer taken from the cluster, in bytes: many thousand tasks.
 const ANSWER_BYTES_MAX: usize = 1 << 30;
 
@@ -60,6 +63,8 @@ pub struct Backend {
     pub door: Door,
     /// Tells how the node stands to its cluster, at once.
     pub place: Arc<dyn Fn() -> ClusterMembership + Send + Sync>,
+    /// Emits the event of a prune that this API does itself.
+    pub pruned: Arc<PruneEvent>,
     /// Programs that clients run in containers.
     pub execs: Arc<Execs>,
     /// The sessions and solves of running builds.

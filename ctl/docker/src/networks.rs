@@ -229,6 +229,7 @@ pub async fn prune(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErro
             networks_deleted.extend(was_pruned(removed)?.then_some(spec.name));
         }
     }
+    (backend.pruned)("network", 0);
     Ok(ApiResponse::ok(&Pruned { networks_deleted }))
 }
 

@@ -308,6 +308,7 @@ pub async fn prune(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErro
             Err(status) => return Err(status.into()),
         }
     }
+    (backend.pruned)("container", space_reclaimed);
     let containers_deleted = Some(deleted).filter(|ids| !ids.is_empty());
     Ok(ApiResponse::ok(&Pruned { containers_deleted, space_reclaimed }))
 }

@@ -40,6 +40,7 @@ fn backend(place: ClusterMembership, call: &'static str, message: &impl Message)
     Backend {
         door: Door::new(door),
         place: Arc::new(move || place),
+        pruned: Arc::new(|_, _| {}),
         execs: Arc::default(),
         builds: Builds::new(std::env::temp_dir()),
         version: "0.1.0".into(),

@@ -99,7 +99,11 @@ fn access(group: Option<&str>) -> Result<Access, DockerError> {
 
 /// What the API stands on: the node, and the door that the daemon's own socket has too.
 pub fn backend(node: Node, switch: Switch) -> Backend {
+    let events = node.events().clone();
     Backend {
+        pruned: Arc::new(move |kind, bytes| {
+            events.emit(kind, "prune", "", [("reclaimed".to_owned(), bytes.to_string())].into());
+        }),
         door: Door::new(switch),
         execs: Arc::default(),
         builds: Builds::new(node.config.data_dir.clone()),
