@@ -152,6 +152,9 @@ pub struct DaemonArgs {
     /// Cgroup namespace for containers that specify none: host or private [default: private with cgroup v2]
     #[arg(long, value_name = "MODE")]
     pub default_cgroupns_mode: Option<String>,
+    /// Parent cgroup for containers that specify none, such as /containers
+    #[arg(long, value_name = "PATH")]
+    pub cgroup_parent: Option<String>,
     /// Prevent the processes of new containers from gaining privileges
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub no_new_privileges: Option<bool>,

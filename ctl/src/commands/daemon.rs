@@ -85,6 +85,7 @@ pub struct File {
     default_ulimits: Vec<String>,
     default_shm_size: Option<String>,
     default_cgroupns_mode: Option<String>,
+    cgroup_parent: Option<String>,
     no_new_privileges: Option<bool>,
     init: Option<bool>,
     mtu: Option<u32>,
@@ -202,7 +203,10 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
     .map(|(flag, key)| if flag.is_empty() { key } else { flag });
     let address_pools = problems.take_all("--default-address-pool", pools.iter().map(|pool| pool.parse()));
     let cgroupns = args.default_cgroupns_mode.or(file.default_cgroupns_mode).map(|mode| mode.parse());
+    let cgroup_parent =
+        args.cgroup_parent.or(file.cgroup_parent).filter(|path| !["", "/"].contains(&path.as_str()));
     let container_defaults = ::daemon::ContainerDefaults {
+        cgroup_parent: cgroup_parent.and_then(|path| proto::convert::cgroup_parent(&path, &mut problems)),
         cgroup_namespace: problems.take("--default-cgroupns-mode", cgroupns.transpose()).flatten(),
         no_new_privileges: args.no_new_privileges.or(file.no_new_privileges).unwrap_or(false),
         init: args.init.or(file.init).unwrap_or(false),

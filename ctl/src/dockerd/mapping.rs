@@ -114,6 +114,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
     let bip = last("bip").and_then(|text| usable_bip(text, &mut notes));
     let default_shm_size = last("default-shm-size");
     let default_cgroupns_mode = last("default-cgroupns-mode");
+    let cgroup_parent = last("cgroup-parent");
     let [init, no_new_privileges] = ["init", "no-new-privileges"].map(|name| {
         let value = last(name).map(|value| value.parse::<bool>().map_err(|_| "expected true or false"));
         problems.take(format!("--{name}"), value.transpose()).flatten()
@@ -146,6 +147,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
         default_address_pools,
         default_shm_size,
         default_cgroupns_mode,
+        cgroup_parent,
         init,
         no_new_privileges,
         mtu,

@@ -33,7 +33,8 @@ pub fn run() -> Result<(), CliError> {
     let program =
         |name: &str| env::split_paths(&folders).map(|folder| folder.join(name)).find(|path| path.is_file());
     let machine = Machine { certificates: docker_config::certificates(), program: &program };
-    let wanted = wanted(flags, file, &machine)?;
+    let mut wanted = wanted(flags, file, &machine)?;
+    wanted.daemon.data_dir = wanted.daemon.data_dir.map(existing_data_dir);
     ProxyConfig::from_variables(|name| wanted.proxies.get(name).cloned().or_else(|| env::var(name).ok()))
         .install();
     let settings = daemon::settings(wanted.daemon, daemon::File::default()).map_err(in_dockers_words)?;
@@ -42,6 +43,21 @@ pub fn run() -> Result<(), CliError> {
     }
     let _pid_file = PidFile::take(wanted.pid_file)?;
     daemon::start(settings, &wanted.notes)
+}
+
+/// Uses `--data-root` itself if it is a data directory, as when it is the `DockerRootDir` of an earlier run.
+fn existing_data_dir(subdirectory: std::path::PathBuf) -> std::path::PathBuf {
+    // Docker's own data root has an `engine-id` too, so the name counts as well.
+    let is_data_dir = |root: &&Path| {
+        root.file_name() == subdirectory.file_name()
+            && ["engine-id", "identity"].iter().any(|it| root.join(it).exists())
+    };
+    subdirectory
+        .parent()
+        .filter(is_data_dir)
+        .filter(|_| !subdirectory.exists())
+        .unwrap_or(&subdirectory)
+        .to_owned()
 }
 
 /// Names an option as it was given: places to listen at have another name in our daemon's options.

@@ -57,7 +57,6 @@ const NO_BRIDGE: &str =
     "only --bip and --mtu apply to the default bridge: use 'docker network create' for other settings";
 const RULES: &str =
     "networks and published ports use separate nftables tables, which do not override other firewall rules";
-const OF_SERVICES: &str = "set it per service, with the option of the same name";
 const OVERLAY: &str = "images are always mounted with overlayfs";
 const PULLS: &str = "images are pulled layer by layer, with retries";
 const NO_CONTAINERD: &str = "containerd is not used";
@@ -76,7 +75,7 @@ pub const OPTIONS: &[Opt] = &[
     opt("bridge-accept-fwmark", One, PassedOver(NO_BRIDGE)),
     known_as(None, "cdi-spec-dirs", opt("cdi-spec-dir", Many, Honoured("Directory of CDI device specifications [default: /etc/cdi and /var/run/cdi]"))),
     known_as(Some('b'), "bridge", opt("bridge", One, PassedOver(NO_BRIDGE))),
-    opt("cgroup-parent", One, PassedOver(OF_SERVICES)),
+    opt("cgroup-parent", One, Honoured("Parent cgroup for containers that specify none")),
     opt("config-file", One, Honoured("Configuration file [default: /etc/docker/daemon.json, if it exists]")),
     opt("containerd", One, PassedOver(NO_CONTAINERD)),
     opt("containerd-namespace", One, PassedOver(NO_CONTAINERD)),
@@ -110,7 +109,7 @@ pub const OPTIONS: &[Opt] = &[
     opt("host-gateway-ip", One, PassedOver("host-gateway is the node that a container runs on")),
     opt("http-proxy", One, Honoured("Proxy for HTTP requests [default: $HTTP_PROXY]")),
     opt("https-proxy", One, Honoured("Proxy for HTTPS requests [default: $HTTPS_PROXY]")),
-    opt("icc", Switch, Refused(&["true"], "containers on the same network can always reach each other: omit it, and isolate containers with separate networks")),
+    opt("icc", Switch, Refused(&["true"], "containers in the default bridge always reach each other: omit it, and use a network with -o com.docker.network.bridge.enable_icc=false")),
     opt("init", Switch, Honoured("Run an init process in standalone containers that do not set --init")),
     opt("init-path", One, PassedOver("--init uses the built-in init process")),
     known_as(None, "insecure-registries", opt("insecure-registry", Many, Honoured("Registry that may use an unverified certificate or plain HTTP, as HOST[:PORT]; a CIDR such as 10.0.0.0/8 matches every registry named by an address in it"))),

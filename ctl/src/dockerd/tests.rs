@@ -138,7 +138,7 @@ fn dns_settings_become_the_defaults_of_containers() {
 #[test]
 fn what_someone_relies_on_is_refused_with_what_to_do() {
     for (line, json, says) in [
-        ("--icc=false", "", "--icc: containers on the same network can always reach each other"),
+        ("--icc=false", "", "--icc: containers in the default bridge always reach each other"),
         ("", r#"{"icc": false}"#, "--icc"),
         ("--authorization-plugin opa", "", "every request would be allowed"),
         ("--ip 127.0.0.1", "", "--publish 127.0.0.1"),
@@ -222,4 +222,18 @@ fn address_settings_that_only_docker_supports_give_notes() {
     assert_eq!(daemon.bip.unwrap(), "192.168.1.1/24");
     assert_eq!(daemon.default_address_pools, ["base=10.9.0.0/16,size=24"]);
     assert!(notes[0].contains("192.168.1.1") && notes[1].contains("fd00::/48"), "{notes:?}");
+}
+
+#[test]
+fn a_data_directory_serves_as_the_data_root_unless_it_has_another() {
+    let root = tempfile::tempdir().unwrap();
+    let (data, nested) = (root.path().join("shoal"), root.path().join("shoal/shoal"));
+    std::fs::write(root.path().join("engine-id"), "Docker's").unwrap();
+    assert_eq!(super::existing_data_dir(data.clone()), data);
+    std::fs::create_dir(&data).unwrap();
+    assert_eq!(super::existing_data_dir(nested.clone()), nested);
+    std::fs::write(data.join("engine-id"), "Shoal's").unwrap();
+    assert_eq!(super::existing_data_dir(nested.clone()), data);
+    std::fs::create_dir(&nested).unwrap();
+    assert_eq!(super::existing_data_dir(nested.clone()), nested);
 }

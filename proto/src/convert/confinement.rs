@@ -166,8 +166,8 @@ fn security(texts: &[String], problems: &mut Problems) -> Security {
     security
 }
 
-/// A path from the root of the cgroups, as it is for docker too if it does not begin there.
-fn cgroup_parent(path: &str, problems: &mut Problems) -> Option<String> {
+/// Validates a parent cgroup. As in Docker, a relative path also starts at the root cgroup.
+pub fn cgroup_parent(path: &str, problems: &mut Problems) -> Option<String> {
     const OPTION: Field = field::CGROUP_PARENT;
     let inside = path.trim_matches('/');
     let is_part = |part: &str| {

@@ -79,6 +79,7 @@ mod volume_backup;
 pub(crate) use bounds::shown;
 pub use bounds::{ARGUMENT_BYTES_MAX, SPAN_MAX, TEXTS_BYTES_MAX};
 pub use cluster::{CERT_EXPIRY_MIN, HEARTBEAT_PERIOD_MIN};
+pub use confinement::cgroup_parent;
 pub use dns_config::dns_config;
 pub use dns_zone::{dns_zone, listed_dns_zone};
 pub use error::WireError;

@@ -43,6 +43,7 @@ fn two_daemons_on_one_machine_are_started_with_dockers_flags_and_files() -> Resu
     (settings["init"], settings["no-new-privileges"]) = (json!(true), json!(true));
     (settings["default-cgroupns-mode"], settings["mtu"]) = (json!("private"), json!(1380));
     settings["log-opts"] = json!({ "max-file": "7" });
+    (settings["cgroup-parent"], settings["debug"]) = (json!("default-parent"), json!(true));
     fs::write(&file, settings.to_string())?;
     let mut first = machine.start("a", &[&USUAL[..], &["--config-file", &file]].concat())?;
     let second = machine.start("b", &USUAL)?;
@@ -107,6 +108,12 @@ fn check_defaults(docker: impl Fn(&[&str]) -> Result<String>) -> Result<()> {
             format!("run;--rm;--init=false;--security-opt=no-new-privileges=false;test:1;{process}"),
             "1 NoNewPrivs: 0 1380",
         ),
+        ("inspect;-f;{{.HostConfig.CgroupParent}};plain".to_owned(), "/default-parent"),
+        (
+            "run;--rm;--cgroupns=host;test:1;busybox;grep;-om1;/default-parent/;/proc/self/cgroup".to_owned(),
+            "/default-parent/",
+        ),
+        ("info;-f;{{.Debug}}".to_owned(), "true"),
         ("rm;plain".to_owned(), "plain"),
         ("network;rm;pooled".to_owned(), "pooled"),
     ] {

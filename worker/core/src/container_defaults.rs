@@ -14,6 +14,8 @@ pub struct ContainerDefaults {
     pub shm_bytes: Option<u64>,
     /// The cgroup namespace.
     pub cgroup_namespace: Option<CgroupNamespace>,
+    /// The parent cgroup.
+    pub cgroup_parent: Option<String>,
     /// Whether processes cannot gain privileges.
     pub no_new_privileges: bool,
     /// Whether standalone containers get an init process. A service could not opt out, so [`Self::apply`] skips it.
@@ -30,6 +32,7 @@ impl ContainerDefaults {
         }
         let confinement = &mut container.confinement;
         confinement.cgroup_namespace = confinement.cgroup_namespace.or(self.cgroup_namespace);
+        confinement.cgroup_parent = confinement.cgroup_parent.take().or_else(|| self.cgroup_parent.clone());
         confinement.security.no_new_privileges |= self.no_new_privileges;
         if confinement.ipc == IpcNamespace::Private {
             confinement.shm_bytes = confinement.shm_bytes.or(self.shm_bytes);
