@@ -46,7 +46,8 @@ pub fn line(layer: &PullProgress) -> String {
     if !layer.layer.is_empty() {
         text = format!("{}: {text}", quote::id(&layer.layer, true));
     }
-    if layer.total_bytes > 0 && layer.done_bytes < layer.total_bytes {
+    // The last message of a push has the manifest's digest and size.
+    if layer.digest.is_empty() && layer.done_bytes < layer.total_bytes {
         text += &format!(" {}/{}", sizes::decimal(layer.done_bytes), sizes::decimal(layer.total_bytes));
     }
     text
@@ -64,6 +65,11 @@ mod tests {
             total_bytes: 2_000_000,
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn the_result_of_a_push_has_no_byte_counter() {
+        assert_eq!(line(&PullProgress { digest: "sha256:a".into(), ..progress("", "stored", 0) }), "stored");
     }
 
     #[test]

@@ -104,7 +104,9 @@ pub enum Denied {
         volume: String,
     },
     /// A service would get at more of its nodes than it has.
-    #[error("{options}: this grants host access, and only an admin may set it on {object}")]
+    #[error(
+        "{options}: this grants host access, and only an admin may set it on {object}: remove it, or ask an admin"
+    )]
     IntoNodes {
         /// What asks for it.
         options: String,
