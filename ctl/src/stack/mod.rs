@@ -48,6 +48,8 @@ mod engine_keys_tests;
 #[cfg(test)]
 mod error_tests;
 #[cfg(test)]
+mod field_tests;
+#[cfg(test)]
 mod golden;
 #[cfg(test)]
 mod routes_tests;

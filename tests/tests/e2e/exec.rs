@@ -48,6 +48,11 @@ fn a_command_runs_in_a_container_of_another_node_as_if_it_were_here() -> Result<
                 .shoal_on(node, &["exec", "-e", "A=b", "-w", "/tmp", name, "sh", "-c", "echo $A $PWD"])?;
             ensure!(said == "b /tmp\n", "{node} {name}: {said}");
         }
+        let file = cluster.dir().join("exec.env").display().to_string();
+        std::fs::write(&file, "A=file\nB=file\n")?;
+        let values = cluster
+            .shoal_on(node, &["exec", "--env-file", &file, "-eB=flag", "app", "sh", "-c", "echo $A $B"])?;
+        ensure!(values == "file flag\n", "{node}: {values}");
         let failed = cluster.run(node, &["exec", "app", "sh", "-c", "echo out; echo err >&2; exit 7"])?;
         ensure!(failed.status.code() == Some(7), "{failed:?}");
         ensure!((&failed.stdout[..], &failed.stderr[..]) == (b"out\n", b"err\n"), "{failed:?}");
