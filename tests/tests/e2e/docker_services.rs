@@ -56,6 +56,9 @@ fn dockers_client_leads_a_service_through_its_life() -> Result<()> {
             ensure!(refused.contains(field), "{refused}");
         }
 
+        let loopback = cluster.run("m1", &["service", "update", "--publish-add", "[::1]:81:80", "web"])?;
+        ensure!(String::from_utf8_lossy(&loopback.stderr).contains("use 127.0.0.1"), "{loopback:?}");
+
         // What docker has no word for stays.
         cluster.shoal(&["service", "update", "-q", "--min-available", "1", "web"])?;
         let typed = ["node.labels.a != 1", "node.labels.b  !=2"];

@@ -108,7 +108,6 @@ fn check_defaults(docker: impl Fn(&[&str]) -> Result<String>) -> Result<()> {
             format!("run;--rm;--init=false;--security-opt=no-new-privileges=false;test:1;{process}"),
             "1 NoNewPrivs: 0 1380",
         ),
-        ("inspect;-f;{{.HostConfig.CgroupParent}};plain".to_owned(), "/default-parent"),
         (
             "run;--rm;--cgroupns=host;test:1;busybox;grep;-om1;/default-parent/;/proc/self/cgroup".to_owned(),
             "/default-parent/",

@@ -80,7 +80,6 @@ fn members_of_a_local_network_find_each_other_and_are_isolated_from_others() -> 
     let stranger = serve(&cluster, "stranger", "--network front -p 127.0.0.1:8089:80 -p [::1]:8089:80")?;
     node_reaches(&cluster, "127.0.0.1:8089", "stranger")?;
     node_reaches(&cluster, "[::1]:8089", "stranger")?;
-    rejects(&cluster, "service create -p [::1]:8089:80 test:1", "use 127.0.0.1")?;
 
     let id = shoal(&cluster, "inspect --format {{.Id}} db")?;
     for host in ["db", "sql", "store", "db.back", &id[..12], "[fd00:81::f00d]"] {
