@@ -126,6 +126,7 @@ impl Event {
 fn scope(event: &ClusterEvent) -> &'static str {
     match event.r#type.as_str() {
         "container" | "image" | "volume" | "plugin" => "local",
+        "network" if event.action == "prune" => "local",
         // Only a node's events of a network have its driver.
         "network" if event.attributes.contains_key("type") => "local",
         _ => "swarm",
