@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 import architectures
+import bridges
 import dashboard
 import installation
 import kernel
@@ -16,6 +17,7 @@ from rig import Rig
 
 SCENARIOS = [
     installation.the_install_script_checks_the_digest_and_installs_the_deb,
+    bridges.a_network_from_before_the_cluster_is_local,
     installation.a_stack_goes_from_source_to_https,
     installation.node_add_installs_and_joins_once,
     dashboard.the_worker_relays_the_hosted_dashboard,
@@ -30,6 +32,7 @@ SCENARIOS = [
     architectures.the_arm64_node_builds_and_serves_an_image,
     architectures.a_build_runs_on_a_node_of_its_platform,
     architectures.the_arm64_node_leaves,
+    bridges.local_networks_are_linux_bridges,
     reboots.a_service_writes_to_an_nfs_volume,
     reboots.a_reboot_stops_containers_before_the_network_and_restarts_them,
     neighbors.a_flushed_ruleset_is_restored,

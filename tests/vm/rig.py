@@ -31,6 +31,8 @@ class Rig:
         self.manager = Guest(1, work / "images/bookworm-amd64", scratch)
         self.worker = Guest(2, work / "images/trixie-amd64", scratch)
         self.guests = [self.manager, self.worker]
+        # The guests that have containers in a Linux bridge.
+        self.bridged = []
         # It runs only during its own scenarios.
         self.arm64 = Guest(3, work / "images/trixie-arm64", scratch)
 
@@ -52,12 +54,21 @@ class Rig:
     def check_outbound(self):
         self.manager.expect(f"shoal exec client timeout 20 wget -qO- {FILES}/new/SHA256SUMS", "install.sh")
 
+    def check_bridge(self, guest):
+        """Requests a container's page from outside and from its neighbor, which also connects outward."""
+        assert curl(f"http://{guest.address}:6060/") == MARKER
+        get = "timeout 20 wget -qO-"
+        requests = f"{get} http://server/ && {get} {FILES}/new/SHA256SUMS"
+        guest.expect(f"shoal exec peer sh -c '{requests}'", MARKER, "install.sh")
+
     def wait_for_traffic(self):
-        """Waits until routes, the routing mesh and outbound connections work."""
+        """Waits until routes, the routing mesh, bridges and outbound connections work."""
         for guest in self.guests:
             eventually(self.check_site, guest)
         eventually(self.check_mesh)
         eventually(self.check_outbound)
+        for guest in self.bridged:
+            eventually(self.check_bridge, guest)
 
 
 def curl(*args):
