@@ -8,6 +8,7 @@ use crate::{
     client_stream::ClientStream,
     headers::address_value,
     limits::{BUFFER_BYTES_MAX, HEADER_BYTES_MAX, HEADERS_MAX, STREAMS_MAX},
+    query_encoder::QueryEncoder,
     request,
     shared::{Shared, now},
     stream_executor::StreamExecutor,
@@ -17,7 +18,7 @@ use http::{HeaderValue, Request, Response};
 use hyper::{
     body::Incoming,
     server::conn::{http1, http2},
-    service::Service,
+    service::{Service, service_fn},
 };
 use hyper_util::rt::TokioIo;
 use rustls::ServerConnection;
@@ -111,6 +112,12 @@ async fn serve_http1<S>(client: Arc<Client>, stream: S)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
+    let (stream, body_length) = QueryEncoder::new(stream);
+    let handler = Handler(client.clone());
+    let service = service_fn(move |request: Request<Incoming>| {
+        body_length.set(&request);
+        handler.call(request)
+    });
     let connection = http1::Builder::new()
         .header_read_timeout(None::<Duration>)
         .max_header_size(HEADER_BYTES_MAX as usize)
@@ -118,7 +125,7 @@ where
         .max_buf_size(BUFFER_BYTES_MAX)
         .preserve_header_case(true)
         .title_case_headers(true)
-        .serve_connection(TokioIo::new(stream), Handler(client.clone()))
+        .serve_connection(TokioIo::new(stream), service)
         .with_upgrades();
     supervise(&client, None, pin!(connection), |connection| connection.graceful_shutdown()).await;
 }

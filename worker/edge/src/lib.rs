@@ -29,6 +29,7 @@ mod listener;
 mod log;
 mod metrics;
 mod process;
+mod query_encoder;
 mod rejection;
 mod request;
 mod routing;

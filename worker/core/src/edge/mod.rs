@@ -7,6 +7,7 @@ pub mod hop_by_hop;
 pub mod matching;
 pub mod proxy_protocol;
 pub mod rate_limit;
+pub mod raw_query;
 pub mod retry;
 pub mod rewrite;
 pub mod stats;

@@ -22,6 +22,39 @@ async fn the_target_and_header_names_keep_their_spelling() {
 }
 
 #[tokio::test]
+async fn raw_quotes_are_encoded_in_queries_but_not_in_bodies_or_tunnels() {
+    const PAYLOAD: &str = "GET /?\"payload\" HTTP/1.1\r\n\r\n";
+    let (route, backend) = raw_task(|mut stream| async move {
+        let head = read_head(&mut stream).await;
+        let is_upgrade = head.contains("websocket");
+        if is_upgrade {
+            let accepted = "HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
+            stream.write_all(accepted.as_bytes()).await.unwrap();
+        }
+        let payload = read_head(&mut stream).await;
+        if head.contains("chunked") {
+            read_head(&mut stream).await;
+        }
+        let start = if is_upgrade { "" } else { "HTTP/1.0 200 OK\r\n\r\n" };
+        stream.write_all(format!("{start}{head}{payload}").as_bytes()).await.unwrap();
+    });
+    let proxy = Proxy::raw(Limits::default(), route, backend).await;
+    let (head, length) = ("/?a={\"b\":<c>} HTTP/1.1\r\nHost: shop.test\r\n", PAYLOAD.len());
+    let sized = format!("PUT {head}Content-Length: {length}\r\n\r\n{PAYLOAD}");
+    for last in [
+        format!(
+            "PUT {head}Connection: close\r\nTransfer-Encoding: chunked\r\n\r\n{length:x}\r\n{PAYLOAD}\r\n0\r\n\r\n"
+        ),
+        format!("GET {head}Connection: upgrade\r\nUpgrade: websocket\r\n\r\n{PAYLOAD}"),
+    ] {
+        let responses = Raw::send(proxy.http, &format!("{sized}{sized}{last}")).await.until_closed().await;
+        for part in ["/?a={%22b%22:%3Cc%3E} ", PAYLOAD] {
+            assert_eq!(responses.matches(part).count(), 3, "{part}: {responses}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn lenient_response_headers_reach_an_http2_client() {
     let (route, backend) = raw_task(|mut stream| async move {
         read_head(&mut stream).await;

@@ -66,7 +66,7 @@ const RESPONSES: [(&str, &str); 12] = [
 const DIFFERENCES: [(&str, &str); 5] = [
     ("braces", "the path is forwarded as sent; Go encodes it"),
     ("NUL", "security: it ends the path in C, after the route was matched"),
-    ("quotes in the query", "hyper's URI type rejects them, and only a fork could change that"),
+    ("quotes in the query", "they are percent-encoded, because hyper's URI type rejects raw ones"),
     (
         "folded request header",
         "security: parsers disagree on it, which allows request smuggling (RFC 9112, 5.2)",
