@@ -146,6 +146,12 @@ fn members_of_a_local_network_find_each_other_and_are_isolated_from_others() -> 
     shoal(&cluster, "network connect wide late")?;
     reaches(&cluster, &brief, "late", "late")?;
     shoal(&cluster, "network disconnect wide late")?;
+    // Only the port on ::1 needs a local network.
+    for (joined, left, address) in [("wide", "front", "127.0.0.1:8089"), ("front", "wide", "[::1]:8089")] {
+        shoal(&cluster, &format!("network connect {joined} stranger"))?;
+        shoal(&cluster, &format!("network disconnect {left} stranger"))?;
+        node_reaches(&cluster, address, "stranger")?;
+    }
     shoal(&cluster, &format!("rm -f {long_name}"))?;
     shoal(&cluster, "network rm wide")?;
     shoal(&cluster, "swarm leave --force")?;

@@ -15,7 +15,7 @@ use crate::{
     },
 };
 use futures::future::try_join_all;
-use proto::model::{NetworkId, NetworkInfo, NetworkKind, Task, TaskConnection};
+use proto::model::{HostIp, NetworkId, NetworkInfo, NetworkKind, Task, TaskConnection};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -137,19 +137,24 @@ async fn relink(
 
 /// Sets a running container's published ports, and returns them. If one was taken while they were withdrawn, it gets none:
 /// the conflict must not block its network changes.
-async fn publish(node: &Node, task: &str, ports: Vec<HostPort>) -> Result<Vec<HostPort>, ConnectError> {
+async fn publish(node: &Node, task: &str, mut ports: Vec<HostPort>) -> Result<Vec<HostPort>, ConnectError> {
     let conflict = if !node.network.has_published_ports(task)
         && let Err(error @ PortError::InUse { .. }) = check_publishable(&node.network, &ports).await
     {
         error.to_string()
     } else {
-        let published = node.network.publish(task, &ports).await;
+        let mut published = node.network.publish(task, &ports).await;
+        // A port on `::1` needs a local network, and can be taken while the container has none. The others must not suffer.
+        if let Err(NetworkError::Ledger(error)) = &published
+            && ports.extract_if(.., |port| port.host_ip == Some(HostIp::IPV6_LOOPBACK)).count() > 0
+        {
+            warn!(task, %error, "ports on ::1 withdrawn");
+            published = node.network.publish(task, &ports).await;
+        }
         match published {
             Ok(()) => return Ok(ports),
             Err(NetworkError::Ledger(
-                error @ (NetworkLedgerError::PortTaken { .. }
-                | NetworkLedgerError::PortTwice { .. }
-                | NetworkLedgerError::NoRelay(_)),
+                error @ (NetworkLedgerError::PortTaken { .. } | NetworkLedgerError::PortTwice { .. }),
             )) => error.to_string(),
             Err(error) => return Err(error.into()),
         }
