@@ -247,8 +247,14 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     reject_windows(&sent)?;
     let known = find_standalone(backend, &call.name).await?;
     let (request, mut warnings) = update::read(known.id().to_owned(), sent)?;
+    let is_conflict = update::conflicts(&request, &known);
     let updated = backend.engine().update_container(request).await;
-    let updated = updated.map_err(|status| conflict(renamed(status, field_names::of_container_update)))?;
+    let updated = updated.map_err(|status| match renamed(status, field_names::of_container_update) {
+        status if is_conflict && status.code() == Code::InvalidArgument => {
+            ApiError::conflict(status.message())
+        }
+        status => conflict(status),
+    })?;
     warnings.extend(updated.into_inner().warnings);
     Ok(ApiResponse::ok(&Updated { warnings: Some(warnings).filter(|warnings| !warnings.is_empty()) }))
 }

@@ -7,7 +7,7 @@ use crate::{
     new_image::NewImage,
 };
 use build_core::{
-    commit::{container_config, merge},
+    commit::{changed_env_first, container_config, merge},
     planner::apply_changes,
     tree::Entry,
 };
@@ -66,11 +66,13 @@ pub async fn commit(
     let base = document(store, base.id.0).await?;
     let defaults = base.get("config").and_then(Value::as_object).cloned().unwrap_or_default();
     let config = container_config(defaults, container.spec(), container.options());
+    let changed =
+        apply_changes(merge(config.clone(), overrides), &request.changes).map_err(BuildError::Invalid)?;
     let image = NewImage {
         base,
         base_layers: manifest.get("layers").and_then(Value::as_array).cloned().unwrap_or_default(),
         created_by: command(&config),
-        config: apply_changes(merge(config, overrides), &request.changes).map_err(BuildError::Invalid)?,
+        config: changed_env_first(changed, &config),
         author: request.author.clone(),
         comment: request.comment.clone(),
     };

@@ -69,6 +69,18 @@ pub fn merge(mut config: Map<String, Value>, mut overrides: Map<String, Value>) 
     config
 }
 
+/// Moves the variables that are not in `container`, or have another value there, to the front, as Docker does.
+pub fn changed_env_first(
+    mut config: Map<String, Value>,
+    container: &Map<String, Value>,
+) -> Map<String, Value> {
+    if let (Some(Value::Array(env)), Some(Value::Array(old))) = (config.get_mut("Env"), container.get("Env"))
+    {
+        env.sort_by_cached_key(|entry| old.contains(entry));
+    }
+    config
+}
+
 fn variable(entry: &Value) -> &str {
     entry.as_str().and_then(|entry| entry.split('=').next()).unwrap_or_default()
 }

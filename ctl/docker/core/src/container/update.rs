@@ -1,6 +1,9 @@
 //! Request body of `/containers/{id}/update`, which has the resource fields and the restart policy of a `HostConfig`.
 
-use crate::container::host::{HostConfig, set_fields};
+use crate::container::{
+    host::{HostConfig, set_fields},
+    parts::KnownContainer,
+};
 use proto::{model::Problems, wire::UpdateContainerRequest};
 
 /// Converts an update. Also returns a warning for each field that is set but cannot change.
@@ -44,6 +47,18 @@ pub fn read(
 
 fn has_items<T>(list: &Option<Vec<T>>) -> bool {
     list.as_ref().is_some_and(|items| !items.is_empty())
+}
+
+/// Whether an update conflicts with a limit that it leaves unchanged. Docker rejects that with 409 instead of 400.
+pub fn conflicts(request: &UpdateContainerRequest, known: &KnownContainer) -> bool {
+    let (new, old) = (request.limits.unwrap_or_default(), known.task_spec().limits.unwrap_or_default());
+    let [new_quota, old_quota] = [&request.cgroup, &known.options().cgroup]
+        .map(|cgroup| cgroup.as_ref().is_some_and(|it| it.cpu_period_us > 0 || it.cpu_quota_us > 0));
+    let exceeds_swap =
+        u64::try_from(old.memory_swap_bytes).is_ok_and(|total| (1..new.memory_bytes).contains(&total));
+    (new_quota && old.nano_cpus > 0)
+        || (old_quota && new.nano_cpus > 0)
+        || (exceeds_swap && new.memory_swap_bytes == 0)
 }
 
 #[cfg(test)]
