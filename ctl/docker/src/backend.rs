@@ -77,6 +77,8 @@ pub struct Backend {
     pub registries: RegistryConfig,
     /// What becomes of output where nobody says it.
     pub log_driver: LogDriver,
+    /// The directories of CDI specs.
+    pub cdi_spec_dirs: Arc<[String]>,
 }
 
 impl Backend {

@@ -74,6 +74,7 @@ pub async fn info(backend: &Backend) -> Result<ApiResponse, ApiError> {
         log_driver: backend.log_driver,
         cgroups: cgroup_support(&node.cgroup_version),
         proxies: ProxyConfig::of_process().settings(),
+        cdi_spec_dirs: &backend.cdi_spec_dirs,
     };
     Ok(ApiResponse::ok(&Info::new(node, &containers, cluster, host, now_ms())))
 }

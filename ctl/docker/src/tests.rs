@@ -47,6 +47,7 @@ fn backend(place: ClusterMembership, call: &'static str, message: &impl Message)
         kernel_version: "6.1.0".into(),
         registries: docker_core::registry_config::RegistryConfig::new(&["r.lan:5000".into()], &[]),
         log_driver: Default::default(),
+        cdi_spec_dirs: Default::default(),
     }
 }
 

@@ -113,7 +113,10 @@ fn check_defaults(docker: impl Fn(&[&str]) -> Result<String>) -> Result<()> {
             "/default-parent/",
         ),
         ("info;-f;{{.Debug}}".to_owned(), "true"),
+        ("inspect;-f;{{.HostConfig.CgroupParent}};plain".to_owned(), "/default-parent"),
         ("rm;plain".to_owned(), "plain"),
+        ("container;prune;-f;--filter=label=absent".to_owned(), "Total reclaimed space: 0B"),
+        ("events;--since=1h;--until=-1s;--filter=event=prune;--format={{.Type}}".to_owned(), "container"),
         ("network;rm;pooled".to_owned(), "pooled"),
     ] {
         let output = docker(&line.split(';').collect::<Vec<_>>())?;

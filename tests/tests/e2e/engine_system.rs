@@ -143,6 +143,7 @@ fn local_networks(api: &Api<'_>) -> Result<()> {
 
     api.status(204, "POST /containers/db/pause")?;
     let info = api.get("/info")?;
+    same(&info["CDISpecDirs"], json!(["/etc/cdi", "/var/run/cdi"]))?;
     ensure!(info["ID"] != "" && info["ContainersPaused"] == 1 && info["ContainersRunning"] == 0, "{info}");
     api.status(204, "DELETE /containers/db?force=1")?;
     let old = format!("POST /networks/prune?filters={}", filters(json!({"until": ["1h"]})));

@@ -111,6 +111,7 @@ pub fn backend(node: Node, switch: Switch) -> Backend {
         kernel_version: machine::kernel_version(),
         registries: registries(&node.config),
         log_driver: node.config.log.driver,
+        cdi_spec_dirs: node.config.cdi_spec_dirs.iter().map(|dir| dir.display().to_string()).collect(),
         place: Arc::new(move || place(&node.standing())),
     }
 }

@@ -64,6 +64,8 @@ pub struct Info {
     live_restore_enabled: bool,
     init_binary: &'static str,
     security_options: Vec<&'static str>,
+    #[serde(rename = "CDISpecDirs")]
+    cdi_spec_dirs: Vec<String>,
     warnings: Vec<String>,
 }
 
@@ -127,6 +129,8 @@ pub struct Host<'a> {
     pub cgroups: CgroupSupport,
     /// The HTTP proxy, the HTTPS proxy and the hosts that bypass them.
     pub proxies: [&'a str; 3],
+    /// The directories of CDI specs.
+    pub cdi_spec_dirs: &'a [String],
 }
 
 /// What nodes have built in.
@@ -189,7 +193,13 @@ impl Info {
         settings: Host<'_>,
         now_ms: i64,
     ) -> Self {
-        let Host { registries, log_driver, cgroups, proxies: [http_proxy, https_proxy, no_proxy] } = settings;
+        let Host {
+            registries,
+            log_driver,
+            cgroups,
+            proxies: [http_proxy, https_proxy, no_proxy],
+            cdi_spec_dirs,
+        } = settings;
         let count = |state: ContainerState| containers.iter().filter(|known| known.state() == state).count();
         let (running, paused) = (count(ContainerState::Running), count(ContainerState::Paused));
         let live_restore_enabled = node.live_restore;
@@ -248,6 +258,7 @@ impl Info {
             live_restore_enabled,
             init_binary: "",
             security_options: vec!["name=seccomp,profile=builtin"],
+            cdi_spec_dirs: cdi_spec_dirs.to_vec(),
             warnings,
         }
     }

@@ -120,9 +120,12 @@ impl HostConfig {
             self.log_config.config.entry(name.into_owned()).or_insert(value);
         }
         let details = known.details();
-        for (field, default) in
-            [(&mut self.runtime, OWN_RUNTIME), (&mut self.cgroupns_mode, details.cgroupns.as_str())]
-        {
+        let cgroup_parent = spec.confinement.as_ref().map_or("", |it| &it.cgroup_parent);
+        for (field, default) in [
+            (&mut self.runtime, OWN_RUNTIME),
+            (&mut self.cgroupns_mode, details.cgroupns.as_str()),
+            (&mut self.cgroup_parent, cgroup_parent),
+        ] {
             if field.is_empty() {
                 default.clone_into(field);
             }
