@@ -14,7 +14,7 @@ pub struct Mount {
     r#type: Cow<'static, str>,
     #[serde(skip_serializing_if = "String::is_empty")]
     source: String,
-    target: String,
+    pub(crate) target: String,
     #[serde(skip_serializing_if = "Not::not")]
     read_only: bool,
     /// A hint for Docker Desktop, which has no effect on Linux.

@@ -1,7 +1,7 @@
 //! The mounts of an existing container.
 
 use crate::{
-    container::{client_data::ClientData, parts::KnownContainer},
+    container::{client_data::ClientData, host::HostConfig, parts::KnownContainer},
     words,
 };
 use proto::{
@@ -31,7 +31,6 @@ impl KnownContainer {
     /// Returns its mounts. As in Docker, those in `HostConfig.Tmpfs` are not among them.
     pub fn mounts(&self) -> Vec<MountPoint> {
         let sent = ClientData::of(self).host_config.unwrap_or_default();
-        let binds = sent.binds.unwrap_or_default();
         let mounts: Vec<(&wire::Mount, &str)> = match &self.container.details {
             Some(details) => details
                 .mounts
@@ -43,17 +42,20 @@ impl KnownContainer {
         mounts
             .into_iter()
             .filter(|(mount, _)| !sent.tmpfs.contains_key(&mount.target))
-            .map(|(mount, host_path)| MountPoint::new(mount, host_path, &binds))
+            .map(|(mount, host_path)| MountPoint::new(mount, host_path, &sent))
             .collect()
     }
 }
 
 impl MountPoint {
-    fn new(mount: &wire::Mount, host_path: &str, binds: &[String]) -> Self {
-        let mode = binds.iter().find_map(|bind| match bind.split(':').collect::<Vec<_>>()[..] {
-            [_, target, mode] if target == mount.target => Some(mode),
-            _ => None,
-        });
+    fn new(mount: &wire::Mount, host_path: &str, sent: &HostConfig) -> Self {
+        let mode =
+            sent.binds.iter().flatten().find_map(|bind| match bind.split(':').collect::<Vec<_>>()[..] {
+                [_, target, mode] if target == mount.target => Some(mode),
+                [_, target] | [target] if target == mount.target => Some(""),
+                _ => None,
+            });
+        let mode = mode.or_else(|| sent.mounts.iter().any(|it| it.target == mount.target).then_some(""));
         let mut point = MountPoint {
             r#type: words::mount(mount.kind()),
             name: String::new(),
@@ -76,6 +78,10 @@ impl MountPoint {
                 point.name.clone_from(&mount.source);
                 point.source = host_path.to_owned();
                 point.driver = or(mount.volume.as_ref().map(|volume| &volume.driver), LOCAL_DRIVER);
+                // Docker's default for a local volume in `HostConfig`, with or without SELinux.
+                if mode == Some("") && point.driver == LOCAL_DRIVER {
+                    "z".clone_into(&mut point.mode);
+                }
             }
             Kind::Tmpfs => {}
         }
