@@ -36,6 +36,8 @@ pub mod tmpfs;
 pub mod traefik;
 pub mod wire;
 
+pub use proto_macros::rpc_service;
+
 /// The former name of [`aligned_timer`].
 #[deprecated(note = "renamed to `aligned_timer`")]
 pub mod nap {

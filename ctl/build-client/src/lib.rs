@@ -15,6 +15,7 @@ pub use directory::DirectoryContext;
 pub use error::ContextError;
 pub use session::build;
 
+use futures::future::BoxFuture;
 use proto::wire::{BuildFile, RegistryLogin};
 use sha2::{Digest, Sha256};
 use std::{
@@ -46,22 +47,21 @@ pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 
 /// The source of everything that a builder may query. Errors are messages for the user.
-#[tonic::async_trait]
 pub trait Provider: Send + Sync {
     /// Returns a context, once for each name and build. The main context's name is empty.
-    async fn context(&self, name: &str) -> Result<Arc<dyn Context>, String>;
+    fn context<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Arc<dyn Context>, String>>;
 
     /// Returns a secret's value, if there is one with this ID.
-    async fn secret(&self, id: &str) -> Result<Option<Vec<u8>>, String>;
+    fn secret<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Option<Vec<u8>>, String>>;
 
     /// Returns whether there is an SSH agent with this ID.
-    async fn has_ssh(&self, id: &str) -> bool;
+    fn has_ssh<'a>(&'a self, id: &'a str) -> BoxFuture<'a, bool>;
 
     /// Opens a new connection to an SSH agent.
-    async fn ssh(&self, id: &str) -> Result<Box<dyn Connection>, String>;
+    fn ssh<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Box<dyn Connection>, String>>;
 
     /// Returns the credentials for a registry's `HOST[:PORT]`, if there are any.
-    async fn credentials(&self, registry: &str) -> Result<Option<RegistryLogin>, String>;
+    fn credentials<'a>(&'a self, registry: &'a str) -> BoxFuture<'a, Result<Option<RegistryLogin>, String>>;
 
     /// Stores the next chunk of the tar archive that `export_files` requests. Called on a blocking thread.
     fn store_files(&self, _chunk: &[u8]) -> io::Result<()> {

@@ -3,6 +3,7 @@
 use super::ssh::Agent;
 use crate::docker_config;
 use build_client::{ArchiveContext, Connection, Context, DirectoryContext, Provider};
+use futures::future::BoxFuture;
 use proto::wire::{BuildEvent, RegistryLogin, build_event::Kind};
 use std::{
     collections::BTreeMap,
@@ -39,18 +40,21 @@ pub(super) struct LocalProvider {
     pub archive: Option<Arc<File>>,
 }
 
-#[tonic::async_trait]
 impl Provider for LocalProvider {
-    async fn context(&self, name: &str) -> Result<Arc<dyn Context>, String> {
-        let context: Arc<dyn Context> = match (self.resources.directories.get(name), &self.resources.archive)
-        {
-            (Some(directory), _) => directory.clone(),
-            (None, Some(archive)) if name.is_empty() => archive.clone(),
-            _ => {
-                return Err(format!("the client has no build context `{name}`: add it with --build-context"));
-            }
-        };
-        Ok(context)
+    fn context<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Arc<dyn Context>, String>> {
+        Box::pin(async move {
+            let context: Arc<dyn Context> =
+                match (self.resources.directories.get(name), &self.resources.archive) {
+                    (Some(directory), _) => directory.clone(),
+                    (None, Some(archive)) if name.is_empty() => archive.clone(),
+                    _ => {
+                        return Err(format!(
+                            "the client has no build context `{name}`: add it with --build-context"
+                        ));
+                    }
+                };
+            Ok(context)
+        })
     }
 
     fn store_files(&self, chunk: &[u8]) -> io::Result<()> {
@@ -58,38 +62,44 @@ impl Provider for LocalProvider {
         archive.write_all(chunk)
     }
 
-    async fn secret(&self, id: &str) -> Result<Option<Vec<u8>>, String> {
-        Ok(self.resources.secrets.get(id).cloned())
+    fn secret<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Option<Vec<u8>>, String>> {
+        Box::pin(async move { Ok(self.resources.secrets.get(id).cloned()) })
     }
 
-    async fn has_ssh(&self, id: &str) -> bool {
-        self.resources.agents.contains_key(id)
+    fn has_ssh<'a>(&'a self, id: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move { self.resources.agents.contains_key(id) })
     }
 
-    async fn ssh(&self, id: &str) -> Result<Box<dyn Connection>, String> {
-        let agent = self.resources.agents.get(id).ok_or_else(|| format!("there is no SSH agent `{id}`"))?;
-        let stream = UnixStream::connect(&agent.socket).await.map_err(|error| {
-            format!("cannot connect to SSH agent `{id}` at {}: {error}", agent.socket.display())
-        })?;
-        let connection: Box<dyn Connection> = Box::new(stream);
-        Ok(connection)
+    fn ssh<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Box<dyn Connection>, String>> {
+        Box::pin(async move {
+            let agent =
+                self.resources.agents.get(id).ok_or_else(|| format!("there is no SSH agent `{id}`"))?;
+            let stream = UnixStream::connect(&agent.socket).await.map_err(|error| {
+                format!("cannot connect to SSH agent `{id}` at {}: {error}", agent.socket.display())
+            })?;
+            let connection: Box<dyn Connection> = Box::new(stream);
+            Ok(connection)
+        })
     }
 
     /// Like `shoal pull`, continues without credentials if they cannot be read.
-    async fn credentials(&self, registry: &str) -> Result<Option<RegistryLogin>, String> {
-        let registry = registry.to_owned();
-        let lookup =
-            task::spawn_blocking(move || docker_config::login(&registry).map_err(|error| error.to_string()));
-        match lookup.await.map_err(|error| error.to_string())? {
-            Ok(credentials) => Ok(credentials),
-            Err(error) => {
-                if let Some(events) = self.events.upgrade() {
-                    let kind = Some(Kind::Warning(format!("{error}; continuing without credentials")));
-                    // It fails only if the build has ended.
-                    let _ = events.send(BuildEvent { step: 0, kind }).await;
+    fn credentials<'a>(&'a self, registry: &'a str) -> BoxFuture<'a, Result<Option<RegistryLogin>, String>> {
+        Box::pin(async move {
+            let registry = registry.to_owned();
+            let lookup = task::spawn_blocking(move || {
+                docker_config::login(&registry).map_err(|error| error.to_string())
+            });
+            match lookup.await.map_err(|error| error.to_string())? {
+                Ok(credentials) => Ok(credentials),
+                Err(error) => {
+                    if let Some(events) = self.events.upgrade() {
+                        let kind = Some(Kind::Warning(format!("{error}; continuing without credentials")));
+                        // It fails only if the build has ended.
+                        let _ = events.send(BuildEvent { step: 0, kind }).await;
+                    }
+                    Ok(None)
                 }
-                Ok(None)
             }
-        }
+        })
     }
 }

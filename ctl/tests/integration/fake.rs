@@ -186,7 +186,7 @@ impl Daemon {
 pub type RpcResult<T> = Result<Response<T>, Status>;
 pub type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// Calls that no test makes, in the form `async_trait` gives to methods: it does not look into macros.
+/// Implements RPCs that no test sends. The signature is written out, because `rpc_service` does not expand macros.
 macro_rules! not_scripted {
     ($($name:ident($request:ty) -> $response:ty;)*) => {$(
         fn $name<'a, 'out>(
@@ -203,7 +203,7 @@ macro_rules! not_scripted {
 }
 pub(crate) use not_scripted;
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl Control for Daemon {
     type WatchServiceStream = Answers<ServiceView>;
     type LogsStream = Answers<LogChunk>;
@@ -399,7 +399,7 @@ impl Control for Daemon {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl NodeLocal for Daemon {
     type PullImageStream = Answers<PullProgress>;
     type TransferVolumeStream = Answers<ContainerOutput>;

@@ -85,7 +85,7 @@ async fn build(
     .await
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl Builds for Daemon {
     type BuildStream = ReceiverStream<Result<BuildResponse, Status>>;
 

@@ -35,7 +35,7 @@ impl EngineScript {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl NodeEngine for Daemon {
     type ExportContainerStream = Answers<ExportContainerResponse>;
 

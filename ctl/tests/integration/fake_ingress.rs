@@ -21,7 +21,7 @@ impl IngressScript {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl Ingress for Daemon {
     async fn list_routes(&self, _: Request<ListRoutesRequest>) -> RpcResult<ListRoutesResponse> {
         let mut script = self.called("list_routes")?;

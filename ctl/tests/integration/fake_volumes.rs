@@ -16,7 +16,7 @@ pub struct VolumeScript {
     pub chunks: Vec<Result<VolumeSnapshotChunk, Status>>,
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl VolumeBackups for Daemon {
     type ReadVolumeSnapshotStream = Answers<VolumeSnapshotChunk>;
 

@@ -1,5 +1,6 @@
 //! The interface to the CLI's Compose support, for pasted stacks.
 
+use futures::future::BoxFuture;
 use tonic::transport::Channel;
 
 /// The maximum size of a pasted Compose file, and of its variables, in bytes.
@@ -33,11 +34,10 @@ pub struct StackOutcome {
 
 /// Applies pasted stacks as the channel's user, without reading this process's files or environment. An error is a message for
 /// that user, and can have several lines.
-#[tonic::async_trait]
 pub trait Compose: Send + Sync {
     /// Returns the changes that a deployment would make.
-    async fn diff(&self, channel: Channel, stack: PastedStack) -> Result<StackOutcome, String>;
+    fn diff(&self, channel: Channel, stack: PastedStack) -> BoxFuture<'_, Result<StackOutcome, String>>;
 
     /// Deploys a stack without waiting for it to converge.
-    async fn deploy(&self, channel: Channel, stack: PastedStack) -> Result<StackOutcome, String>;
+    fn deploy(&self, channel: Channel, stack: PastedStack) -> BoxFuture<'_, Result<StackOutcome, String>>;
 }

@@ -56,7 +56,7 @@ impl AlertsService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl alerts_server::Alerts for AlertsService {
     async fn create_alert_channel(
         &self,

@@ -117,7 +117,7 @@ impl CaService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl ca_server::Ca for CaService {
     async fn get_root(&self, _: Request<GetRootRequest>) -> Result<Response<GetRootResponse>, Status> {
         Ok(Response::new(GetRootResponse { root_pem: self.cluster()?.root_ca.cert_pem.clone() }))

@@ -117,7 +117,7 @@ impl ContainersService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl containers_server::Containers for ContainersService {
     type OpenStream = Outputs;
 

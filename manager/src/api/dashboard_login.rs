@@ -52,7 +52,7 @@ impl DashboardLoginService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl DashboardLogin for DashboardLoginService {
     async fn create_login_link(
         &self,

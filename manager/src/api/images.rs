@@ -36,7 +36,7 @@ impl ClusterImagesService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl cluster_images_server::ClusterImages for ClusterImagesService {
     async fn list_cluster_images(
         &self,

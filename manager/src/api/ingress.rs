@@ -104,7 +104,7 @@ impl IngressService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl ingress_server::Ingress for IngressService {
     async fn list_routes(
         &self,

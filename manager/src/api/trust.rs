@@ -57,7 +57,7 @@ impl TrustService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl trust_server::Trust for TrustService {
     async fn create_join_token(
         &self,

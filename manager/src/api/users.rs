@@ -55,7 +55,7 @@ impl UsersService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl access_server::Access for UsersService {
     type ReadAuditStream = BoxStream<'static, Result<AuditRecords, Status>>;
 

@@ -67,7 +67,7 @@ impl VolumeBackupsService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl volume_backups_server::VolumeBackups for VolumeBackupsService {
     type ReadVolumeSnapshotStream = BoxStream<'static, Result<wire::VolumeSnapshotChunk, Status>>;
 

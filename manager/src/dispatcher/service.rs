@@ -67,7 +67,7 @@ impl DispatcherService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl dispatcher_server::Dispatcher for DispatcherService {
     type SessionStream = ReceiverStream<Result<ManagerMessage, Status>>;
     type ServeContainerStream = Inputs;

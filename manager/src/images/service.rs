@@ -104,7 +104,7 @@ impl Drop for DownloadGuard {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl distribution_server::Distribution for DistributionService {
     type AssignSourceStream = BoxStream<'static, Result<wire::SourceAssignment, Status>>;
 

@@ -5,7 +5,7 @@ use crate::{
     clock::{Clock, RandomIds},
     consensus::store::{ProposeError, Store},
 };
-use futures::future::OptionFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use manager_core::{
     authz::RegistryCheck,
     image_watch::{self, Look, RegistryResponse, Request, Rounds},
@@ -21,13 +21,12 @@ const GATHER: Duration = Duration::from_secs(1);
 const TRIES_MAX: usize = 10;
 
 /// Asks registries what images' names stand for. A manager's node does it, which knows mirrors and how registries are reached.
-#[tonic::async_trait]
 pub trait LookUp: Send + Sync + 'static {
     /// What there is under the newest tag now, and under the present one; or why it can't be said, for people.
-    async fn look_up(&self, request: &Request) -> Result<Look, String>;
+    fn look_up<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Look, String>>;
 
     /// Checks that an external registry or its mirror serves an image for the given credentials. The error is a message for users.
-    async fn check_access(&self, check: &RegistryCheck) -> Result<(), String>;
+    fn check_access<'a>(&'a self, check: &'a RegistryCheck) -> BoxFuture<'a, Result<(), String>>;
 }
 
 /// Follows until it is dropped, which ends the questions under way as well: whoever leads next asks anew.

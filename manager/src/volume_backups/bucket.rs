@@ -7,6 +7,7 @@ use crate::{
     recovery::backup::{BackupKey, seal},
     rpc::status::of_propose,
 };
+use futures::future::BoxFuture;
 use manager_core::{
     backups::{
         BackupChange, BackupSet, ClusterCopy, check_part,
@@ -37,19 +38,22 @@ const PRUNE_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 const COPY_TIMEOUT: Duration = Duration::from_secs(12 * 3600);
 
 /// Runs restic on this manager's node. Dropping a future stops it.
-#[tonic::async_trait]
 pub trait BucketClient: Send + Sync {
     /// Runs a step on a repository, and returns the snapshots of its result.
-    async fn run(&self, repository: &ResticRepository, step: Kind) -> Result<Vec<ResticSnapshot>, Status>;
+    fn run<'a>(
+        &'a self,
+        repository: &'a ResticRepository,
+        step: Kind,
+    ) -> BoxFuture<'a, Result<Vec<ResticSnapshot>, Status>>;
 
     /// Stores a backup file and the catalog's blobs. Returns an error message for each blob that it had to omit.
-    async fn store(
-        &self,
-        repository: &ResticRepository,
-        snapshot: &ResticSnapshot,
+    fn store<'a>(
+        &'a self,
+        repository: &'a ResticRepository,
+        snapshot: &'a ResticSnapshot,
         file: Vec<u8>,
-        catalog: &Catalog,
-    ) -> Result<Vec<String>, Status>;
+        catalog: &'a Catalog,
+    ) -> BoxFuture<'a, Result<Vec<String>, Status>>;
 }
 
 /// Returns the repository of the cluster state.

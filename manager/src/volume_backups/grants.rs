@@ -86,7 +86,7 @@ pub(super) fn repositories(step: &VolumeStep) -> Vec<(&ResticRepository, Reposit
     used.into_iter().filter_map(|(repository, access)| Some((repository.as_ref()?, access))).collect()
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl volume_grants_server::VolumeGrants for Grants {
     async fn authorize_volume_peer(
         &self,

@@ -25,6 +25,7 @@ pub use error::BuildError;
 use build_core::{cache::Record, plan::ImageRequest};
 use cache::Cache;
 use error::blocking;
+use futures::future::BoxFuture;
 use proto::wire;
 use std::{error::Error, path::Path, sync::Arc};
 use tokio::sync::RwLock;
@@ -33,14 +34,13 @@ use worker::BuildRunner;
 use worker_images::{Digest, Image, ImageId, ImageStore};
 
 /// Provides the images that a Dockerfile names.
-#[tonic::async_trait]
 pub trait BaseImages: Send + Sync {
     /// Checks that the user may read an image, and pulls it if necessary.
-    async fn resolve(
-        &self,
-        request: &ImageRequest,
-        progress: &Progress,
-    ) -> Result<Image, Box<dyn Error + Send + Sync>>;
+    fn resolve<'a>(
+        &'a self,
+        request: &'a ImageRequest,
+        progress: &'a Progress,
+    ) -> BoxFuture<'a, Result<Image, Box<dyn Error + Send + Sync>>>;
 }
 
 /// One build, whose options the caller has authorized.

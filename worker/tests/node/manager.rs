@@ -228,7 +228,7 @@ impl Connector for Manager {
 
 struct Service(Arc<Mutex<Heard>>);
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl Dispatcher for Service {
     type SessionStream = ReceiverStream<Result<ManagerMessage, Status>>;
     type ServeContainerStream = ReceiverStream<Result<ContainerInput, Status>>;

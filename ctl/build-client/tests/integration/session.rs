@@ -1,5 +1,6 @@
 use crate::directory::directory;
 use build_client::{Connection, Context, DirectoryContext, Provider};
+use futures::future::BoxFuture;
 use proto::wire::{
     build_query::Kind as Query,
     build_reply::Kind as Reply,
@@ -18,7 +19,7 @@ type Responses = mpsc::Sender<Result<BuildResponse, Status>>;
 /// A service that hands each stream to the test.
 struct Service(mpsc::Sender<(Streaming<BuildRequest>, Responses)>);
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl Builds for Service {
     type BuildStream = ReceiverStream<Result<BuildResponse, Status>>;
 
@@ -49,30 +50,33 @@ impl Builds for Service {
 /// One context, the secret `token`, and the agent `echo`.
 struct Local(Arc<dyn Context>);
 
-#[tonic::async_trait]
 impl Provider for Local {
-    async fn context(&self, name: &str) -> Result<Arc<dyn Context>, String> {
-        if name.is_empty() { Ok(self.0.clone()) } else { Err("no such context".into()) }
+    fn context<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Arc<dyn Context>, String>> {
+        Box::pin(
+            async move { if name.is_empty() { Ok(self.0.clone()) } else { Err("no such context".into()) } },
+        )
     }
 
-    async fn secret(&self, id: &str) -> Result<Option<Vec<u8>>, String> {
-        Ok((id == "token").then(|| b"hunter2".to_vec()))
+    fn secret<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Option<Vec<u8>>, String>> {
+        Box::pin(async move { Ok((id == "token").then(|| b"hunter2".to_vec())) })
     }
 
-    async fn has_ssh(&self, id: &str) -> bool {
-        id == "echo"
+    fn has_ssh<'a>(&'a self, id: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move { id == "echo" })
     }
 
-    async fn ssh(&self, _: &str) -> Result<Box<dyn Connection>, String> {
-        let (near, far) = tokio::io::duplex(64);
-        let (mut reader, mut writer) = tokio::io::split(far);
-        tokio::spawn(async move { tokio::io::copy(&mut reader, &mut writer).await });
-        let connection: Box<dyn Connection> = Box::new(near);
-        Ok(connection)
+    fn ssh<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<Box<dyn Connection>, String>> {
+        Box::pin(async move {
+            let (near, far) = tokio::io::duplex(64);
+            let (mut reader, mut writer) = tokio::io::split(far);
+            tokio::spawn(async move { tokio::io::copy(&mut reader, &mut writer).await });
+            let connection: Box<dyn Connection> = Box::new(near);
+            Ok(connection)
+        })
     }
 
-    async fn credentials(&self, _: &str) -> Result<Option<RegistryLogin>, String> {
-        Ok(None)
+    fn credentials<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<Option<RegistryLogin>, String>> {
+        Box::pin(async move { Ok(None) })
     }
 }
 

@@ -20,7 +20,7 @@ pub struct LocalBackups {
     pub node: Node,
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl node_backups_server::NodeBackups for LocalBackups {
     async fn list_backups(
         &self,

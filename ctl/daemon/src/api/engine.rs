@@ -4,7 +4,7 @@ use super::{container_files, local_networks, local_service::LocalService, standa
 use proto::wire::{self, node_engine_server::NodeEngine};
 use tonic::{Request, Response, Status, Streaming};
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl NodeEngine for LocalService {
     type ExportContainerStream = container_files::ExportStream;
 

@@ -52,7 +52,7 @@ fn actor_of<T>(request: &Request<T>) -> Actor {
     Actor { user: None, addr: request.extensions().get::<RemoteClient>().map(|client| client.addr) }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl node_local_server::NodeLocal for LocalService {
     type PullImageStream = ReceiverStream<Result<PullProgress, Status>>;
     type PushImageStream = ReceiverStream<Result<PullProgress, Status>>;

@@ -35,7 +35,7 @@ impl ManagerImagesService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl manager_images_server::ManagerImages for ManagerImagesService {
     async fn load_image(
         &self,

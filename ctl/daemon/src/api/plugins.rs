@@ -28,7 +28,7 @@ use worker_images::{ContentKind, Image, PullOptions, Reference, RemoveError, plu
 /// How long a plugin may take to come up, as docker has it.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl node_plugins_server::NodePlugins for LocalService {
     type InstallPluginStream = ReceiverStream<Result<PullProgress, Status>>;
 

@@ -10,6 +10,7 @@ use crate::{
 };
 use build_core::plan::ImageRequest;
 use builder::{BaseImages, Client, Progress};
+use futures::future::BoxFuture;
 use manager_core::images::{access, is_internal};
 use proto::{error_chain::full_chain, model::User};
 use std::error::Error;
@@ -37,17 +38,18 @@ pub(super) struct Resolver {
     pub always_pulls: bool,
 }
 
-#[tonic::async_trait]
 impl BaseImages for Resolver {
-    async fn resolve(
-        &self,
-        request: &ImageRequest,
-        progress: &Progress,
-    ) -> Result<Image, Box<dyn Error + Send + Sync>> {
-        let report = |name: &str, current: u64, total: u64| progress.transfer(name, current, total);
-        self.get(&request.reference, &request.platform, &report)
-            .await
-            .map_err(|status| status.message().into())
+    fn resolve<'a>(
+        &'a self,
+        request: &'a ImageRequest,
+        progress: &'a Progress,
+    ) -> BoxFuture<'a, Result<Image, Box<dyn Error + Send + Sync>>> {
+        Box::pin(async move {
+            let report = |name: &str, current: u64, total: u64| progress.transfer(name, current, total);
+            self.get(&request.reference, &request.platform, &report)
+                .await
+                .map_err(|status| status.message().into())
+        })
     }
 }
 

@@ -70,7 +70,7 @@ impl BuildsService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl builds_server::Builds for BuildsService {
     type BuildStream = BoxStream<'static, Result<wire::BuildResponse, Status>>;
 

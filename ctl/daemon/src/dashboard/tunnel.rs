@@ -124,7 +124,7 @@ impl RelayService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl DashboardRelay for RelayService {
     type TunnelStream = BoxStream<'static, Result<TunnelChunk, Status>>;
 

@@ -114,7 +114,7 @@ impl Distribution {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl blobs_server::Blobs for Distribution {
     type ReadBlobStream = BoxStream<'static, Result<wire::BlobChunk, Status>>;
 

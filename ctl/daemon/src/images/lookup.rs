@@ -4,6 +4,7 @@ use crate::{
     images::{catalog_lookup, registries::settings},
     node::Node,
 };
+use futures::future::BoxFuture;
 use manager::leader::image_watch::LookUp;
 use manager_core::{
     authz::RegistryCheck,
@@ -39,30 +40,33 @@ impl ImageLookup {
     }
 }
 
-#[tonic::async_trait]
 impl LookUp for ImageLookup {
-    async fn look_up(&self, request: &Request) -> Result<Look, String> {
-        let reference = read(&request.question.image)?;
-        let options = self.options(request.login.clone());
-        let catalog = catalog_lookup::catalog_state(&self.0).await;
-        let source = match catalog.as_ref() {
-            Some(state) if is_internal(&reference.name()) => Source::Catalog(&self.0, state),
-            Some(state) if catalog_lookup::digest_in(state, &reference).is_some() => {
-                return Err(format!(
-                    "{} was published from a manager and has no registry: push it as shoal.internal/NAME:TAG and follow that",
-                    reference.familiar()
-                ));
-            }
-            _ => Source::Registry(&options),
-        };
-        timeout(PATIENCE, look(&reference, request, source)).await.map_err(|_| timed_out(&reference))?
+    fn look_up<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Look, String>> {
+        Box::pin(async move {
+            let reference = read(&request.question.image)?;
+            let options = self.options(request.login.clone());
+            let catalog = catalog_lookup::catalog_state(&self.0).await;
+            let source = match catalog.as_ref() {
+                Some(state) if is_internal(&reference.name()) => Source::Catalog(&self.0, state),
+                Some(state) if catalog_lookup::digest_in(state, &reference).is_some() => {
+                    return Err(format!(
+                        "{} was published from a manager and has no registry: push it as shoal.internal/NAME:TAG and follow that",
+                        reference.familiar()
+                    ));
+                }
+                _ => Source::Registry(&options),
+            };
+            timeout(PATIENCE, look(&reference, request, source)).await.map_err(|_| timed_out(&reference))?
+        })
     }
 
-    async fn check_access(&self, check: &RegistryCheck) -> Result<(), String> {
-        let (reference, options) = (read(&check.image)?, self.options(check.login.clone()));
-        let found =
-            timeout(PATIENCE, look_up(&reference, &options)).await.map_err(|_| timed_out(&reference))?;
-        found.map(drop).map_err(|error| full_chain(&error))
+    fn check_access<'a>(&'a self, check: &'a RegistryCheck) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            let (reference, options) = (read(&check.image)?, self.options(check.login.clone()));
+            let found =
+                timeout(PATIENCE, look_up(&reference, &options)).await.map_err(|_| timed_out(&reference))?;
+            found.map(drop).map_err(|error| full_chain(&error))
+        })
     }
 }
 

@@ -10,6 +10,7 @@ use crate::{
     distribution::{Distribution, blocking},
     repositories::Repositories,
 };
+use futures::future::BoxFuture;
 use manager::{
     recovery::backup::{self, BackupKey, Header},
     volume_backups::bucket::{BucketClient, cluster_repository, volume_repository},
@@ -114,35 +115,42 @@ impl ClusterCopies {
     }
 }
 
-#[tonic::async_trait]
 impl BucketClient for ClusterCopies {
-    async fn run(&self, repository: &ResticRepository, step: Kind) -> Result<Vec<ResticSnapshot>, Status> {
-        let step = RepositoryStep { repository: Some(repository.clone()), kind: Some(step) };
-        Ok(self.repositories.run(step, None).await?.snapshots)
+    fn run<'a>(
+        &'a self,
+        repository: &'a ResticRepository,
+        step: Kind,
+    ) -> BoxFuture<'a, Result<Vec<ResticSnapshot>, Status>> {
+        Box::pin(async move {
+            let step = RepositoryStep { repository: Some(repository.clone()), kind: Some(step) };
+            Ok(self.repositories.run(step, None).await?.snapshots)
+        })
     }
 
-    async fn store(
-        &self,
-        repository: &ResticRepository,
-        snapshot: &ResticSnapshot,
+    fn store<'a>(
+        &'a self,
+        repository: &'a ResticRepository,
+        snapshot: &'a ResticSnapshot,
         file: Vec<u8>,
-        catalog: &Catalog,
-    ) -> Result<Vec<String>, Status> {
-        let (staging, mut omitted) = (Staging::create(&self.directory)?, Vec::new());
-        let failed = |error: io::Error| unwritable(&self.directory, &error);
-        tokio::fs::write(staging.0.join(STATE_FILE), file).await.map_err(failed)?;
-        fs::create_dir(staging.0.join(BLOBS)).map_err(failed)?;
-        for (digest, blob) in &catalog.blobs {
-            // The link keeps a blob that is collected while restic runs.
-            let link = staging.0.join(BLOBS).join(digest.as_str());
-            match self.distribution.replicate(digest, blob.size).await {
-                Ok(path) if fs::hard_link(&path, &link).is_ok() => {}
-                Ok(path) => _ = tokio::fs::copy(path, link).await.map_err(failed)?,
-                Err(status) => omitted.push(status.message().to_owned()),
+        catalog: &'a Catalog,
+    ) -> BoxFuture<'a, Result<Vec<String>, Status>> {
+        Box::pin(async move {
+            let (staging, mut omitted) = (Staging::create(&self.directory)?, Vec::new());
+            let failed = |error: io::Error| unwritable(&self.directory, &error);
+            tokio::fs::write(staging.0.join(STATE_FILE), file).await.map_err(failed)?;
+            fs::create_dir(staging.0.join(BLOBS)).map_err(failed)?;
+            for (digest, blob) in &catalog.blobs {
+                // The link keeps a blob that is collected while restic runs.
+                let link = staging.0.join(BLOBS).join(digest.as_str());
+                match self.distribution.replicate(digest, blob.size).await {
+                    Ok(path) if fs::hard_link(&path, &link).is_ok() => {}
+                    Ok(path) => _ = tokio::fs::copy(path, link).await.map_err(failed)?,
+                    Err(status) => omitted.push(status.message().to_owned()),
+                }
             }
-        }
-        self.repositories.backup(repository, snapshot, &staging.0, None).await?;
-        Ok(omitted)
+            self.repositories.backup(repository, snapshot, &staging.0, None).await?;
+            Ok(omitted)
+        })
     }
 }
 

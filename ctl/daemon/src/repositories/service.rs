@@ -55,7 +55,7 @@ impl Repositories {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl VolumeRepositories for Repositories {
     type OpenRepositoryStream = BoxStream<'static, Result<RepositoryFrame, Status>>;
 

@@ -53,7 +53,7 @@ struct Service {
     locks: Locks,
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl volume_agent_server::VolumeAgent for Service {
     type RunVolumeStepStream = BoxStream<'static, Result<wire::VolumeStepEvent, Status>>;
 

@@ -11,6 +11,7 @@ use crate::Backend;
 use build_client::{Connection, Context, Provider};
 use build_core::dockerfile::MAX_BYTES;
 use docker_core::build::{BuildSpec, ContextSource, Directory, files};
+use futures::future::BoxFuture;
 use proto::error_chain::compact_chain;
 use proto::wire::{BuildEvent, BuildOptions, BuildResult, RegistryLogin, build_event::Kind};
 use std::{collections::BTreeMap, io, sync::Arc};
@@ -189,42 +190,51 @@ impl ClientProvider {
     }
 }
 
-#[tonic::async_trait]
 impl Provider for ClientProvider {
-    async fn context(&self, name: &str) -> Result<Arc<dyn Context>, String> {
-        if let Some(directory) = self.directories.get(name) {
-            let listed =
-                self.open_context(name, directory).await.map_err(|status| status.message().to_owned())?;
-            return Ok(Arc::new(listed) as Arc<dyn Context>);
-        }
-        let archive = self.archive.clone().filter(|_| name.is_empty());
-        archive.ok_or_else(|| format!("the client has no build context {name:?}"))
+    fn context<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Arc<dyn Context>, String>> {
+        Box::pin(async move {
+            if let Some(directory) = self.directories.get(name) {
+                let listed =
+                    self.open_context(name, directory).await.map_err(|status| status.message().to_owned())?;
+                return Ok(Arc::new(listed) as Arc<dyn Context>);
+            }
+            let archive = self.archive.clone().filter(|_| name.is_empty());
+            archive.ok_or_else(|| format!("the client has no build context {name:?}"))
+        })
     }
 
     fn store_files(&self, chunk: &[u8]) -> io::Result<()> {
         self.outputs.as_ref().ok_or(io::ErrorKind::Unsupported)?.store(chunk)
     }
 
-    async fn secret(&self, id: &str) -> Result<Option<Vec<u8>>, String> {
-        let Some(session) = &self.session else { return Ok(None) };
-        session.secret(id).await
+    fn secret<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Option<Vec<u8>>, String>> {
+        Box::pin(async move {
+            let Some(session) = &self.session else { return Ok(None) };
+            session.secret(id).await
+        })
     }
 
-    async fn has_ssh(&self, id: &str) -> bool {
-        let Some(session) = &self.session else { return false };
-        session.has_ssh(id).await
+    fn has_ssh<'a>(&'a self, id: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Some(session) = &self.session else { return false };
+            session.has_ssh(id).await
+        })
     }
 
-    async fn ssh(&self, id: &str) -> Result<Box<dyn Connection>, String> {
-        let session = self.session.as_ref().ok_or("the client forwards no SSH agent: use buildx")?;
-        Ok(Box::new(session.ssh(id)) as Box<dyn Connection>)
+    fn ssh<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Box<dyn Connection>, String>> {
+        Box::pin(async move {
+            let session = self.session.as_ref().ok_or("the client forwards no SSH agent: use buildx")?;
+            Ok(Box::new(session.ssh(id)) as Box<dyn Connection>)
+        })
     }
 
-    async fn credentials(&self, registry: &str) -> Result<Option<RegistryLogin>, String> {
-        let login = self.logins.iter().find(|login| login.registry == registry).cloned();
-        match &self.session {
-            Some(session) if login.is_none() => session.credentials(registry).await,
-            _ => Ok(login),
-        }
+    fn credentials<'a>(&'a self, registry: &'a str) -> BoxFuture<'a, Result<Option<RegistryLogin>, String>> {
+        Box::pin(async move {
+            let login = self.logins.iter().find(|login| login.registry == registry).cloned();
+            match &self.session {
+                Some(session) if login.is_none() => session.credentials(registry).await,
+                _ => Ok(login),
+            }
+        })
     }
 }

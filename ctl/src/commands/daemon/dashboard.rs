@@ -2,6 +2,7 @@
 
 use crate::commands::dashboard::cli;
 use ::daemon::{DashboardAccess, DashboardHandler};
+use futures::future::BoxFuture;
 use std::{net::IpAddr, sync::Arc};
 use tonic::{Status, transport::Channel};
 
@@ -12,7 +13,6 @@ pub(super) fn handler() -> DashboardHandler {
     Arc::new(|stream, access| web::serve_hosted(stream, Arc::new(Hosted(access)), cli()))
 }
 
-#[tonic::async_trait]
 impl web::Hosting for Hosted {
     fn host(&self) -> &str {
         self.0.host()
@@ -22,12 +22,12 @@ impl web::Hosting for Hosted {
         self.0.cookie_key()
     }
 
-    async fn log_in(&self, token: &str, client: IpAddr) -> Result<String, Status> {
-        self.0.log_in(token, client).await
+    fn log_in<'a>(&'a self, token: &'a str, client: IpAddr) -> BoxFuture<'a, Result<String, Status>> {
+        Box::pin(self.0.log_in(token, client))
     }
 
-    async fn redeem(&self, code: &str, client: IpAddr) -> Result<String, Status> {
-        self.0.redeem(code, client).await
+    fn redeem<'a>(&'a self, code: &'a str, client: IpAddr) -> BoxFuture<'a, Result<String, Status>> {
+        Box::pin(self.0.redeem(code, client))
     }
 
     fn channel(&self, credential: &str, client: IpAddr) -> Result<Channel, Status> {

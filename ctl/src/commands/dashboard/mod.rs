@@ -11,7 +11,7 @@ use crate::{
     host::Host,
     output::quote,
 };
-use futures::FutureExt;
+use futures::{FutureExt, future::BoxFuture};
 use proto::{
     error_chain::full_chain,
     wire::{
@@ -108,18 +108,19 @@ fn interrupted() -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-#[tonic::async_trait]
 impl web::Connector for Host {
-    async fn connect(&self) -> Result<Channel, Status> {
-        let unavailable = |error: CliError| Status::unavailable(full_chain(&error));
-        let host = match self {
-            // Its certificate may have been renewed since this process started.
-            Host::Cluster(context) => {
-                let stored = Contexts::usual().find(context.name.as_str());
-                Host::Cluster(Box::new(stored.map_err(|error| unavailable(error.into()))?))
-            }
-            other => other.clone(),
-        };
-        Ok(Client::connect(&host).await.map_err(|error| unavailable(error.into()))?.channel())
+    fn connect(&self) -> BoxFuture<'_, Result<Channel, Status>> {
+        Box::pin(async move {
+            let unavailable = |error: CliError| Status::unavailable(full_chain(&error));
+            let host = match self {
+                // Its certificate may have been renewed since this process started.
+                Host::Cluster(context) => {
+                    let stored = Contexts::usual().find(context.name.as_str());
+                    Host::Cluster(Box::new(stored.map_err(|error| unavailable(error.into()))?))
+                }
+                other => other.clone(),
+            };
+            Ok(Client::connect(&host).await.map_err(|error| unavailable(error.into()))?.channel())
+        })
     }
 }

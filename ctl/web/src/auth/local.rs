@@ -2,6 +2,7 @@
 
 use super::random;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use futures::future::BoxFuture;
 use ring::digest::{SHA256, digest};
 use std::{
     collections::HashMap,
@@ -12,10 +13,9 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Status, transport::Channel};
 
 /// Connects to the cluster with the CLI's current context.
-#[tonic::async_trait]
 pub trait Connector: Send + Sync {
     /// Opens a new connection.
-    async fn connect(&self) -> Result<Channel, Status>;
+    fn connect(&self) -> BoxFuture<'_, Result<Channel, Status>>;
 }
 
 /// A dashboard on a loopback address.

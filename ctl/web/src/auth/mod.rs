@@ -11,6 +11,7 @@ use crate::{
     slots::{Slot, Slots},
 };
 use cookie::Claims;
+use futures::future::BoxFuture;
 use hyper::HeaderMap;
 use local::Local;
 use proto::wire::GetCallerRequest;
@@ -31,7 +32,6 @@ const STREAMS_MAX: usize = 64;
 static STREAMS: Slots<String> = Slots::new(STREAMS_MAX);
 
 /// The manager that hosts the dashboard. A credential is an opaque secret that identifies a user.
-#[tonic::async_trait]
 pub trait Hosting: Send + Sync + 'static {
     /// Returns the dashboard's hostname, without a port.
     fn host(&self) -> &str;
@@ -40,10 +40,10 @@ pub trait Hosting: Send + Sync + 'static {
     fn cookie_key(&self) -> [u8; 32];
 
     /// Exchanges a user's token for a credential.
-    async fn log_in(&self, token: &str, client: IpAddr) -> Result<String, Status>;
+    fn log_in<'a>(&'a self, token: &'a str, client: IpAddr) -> BoxFuture<'a, Result<String, Status>>;
 
     /// Exchanges the one-time code of a login link for a credential.
-    async fn redeem(&self, code: &str, client: IpAddr) -> Result<String, Status>;
+    fn redeem<'a>(&'a self, code: &'a str, client: IpAddr) -> BoxFuture<'a, Result<String, Status>>;
 
     /// Returns a channel whose RPCs run as the credential's user.
     fn channel(&self, credential: &str, client: IpAddr) -> Result<Channel, Status>;

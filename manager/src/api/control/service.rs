@@ -106,7 +106,7 @@ impl ControlService {
 /// Implements the service: each unary call goes to the method of the same name in its noun's file.
 macro_rules! control {
     ($($method:ident($request:ident) -> $answer:ident;)*) => {
-        #[tonic::async_trait]
+        #[proto::rpc_service]
         impl control_server::Control for ControlService {
             type WatchServiceStream = Answers<wire::ServiceView>;
             type LogsStream = Answers<wire::LogChunk>;

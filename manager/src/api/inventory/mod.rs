@@ -31,7 +31,7 @@ impl InventoryService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl inventory_server::Inventory for InventoryService {
     async fn get_caller(
         &self,

@@ -60,7 +60,7 @@ impl Search {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl log_search_server::LogSearch for LogSearchService {
     type SearchLogsStream = ReceiverStream<Result<LogBatch, Status>>;
 

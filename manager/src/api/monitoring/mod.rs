@@ -55,7 +55,7 @@ impl MonitoringService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl monitoring_server::Monitoring for MonitoringService {
     async fn get_health_signals(
         &self,

@@ -58,7 +58,7 @@ impl RaftService {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl raft_server::Raft for RaftService {
     async fn append(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
         self.take_entries(caller_of(&request)?, request.into_inner()).await.map(Response::new)

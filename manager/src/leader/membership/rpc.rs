@@ -21,7 +21,7 @@ use std::future::Future;
 use tonic::{Request, Response, Status};
 use tracing::info;
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl membership_server::Membership for Membership {
     async fn join_group(
         &self,

@@ -52,7 +52,7 @@ fn shown(state: &State) -> UnlockKeyResponse {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl locks_server::Locks for LocksService {
     async fn get_unlock_key(
         &self,

@@ -90,7 +90,7 @@ fn cluster_of(state: &State) -> Result<Arc<Cluster>, Status> {
         .ok_or_else(|| Status::unavailable("this manager has not loaded the cluster state yet; try again"))
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl backups_server::Backups for BackupsService {
     type ExportBackupStream =
         Pin<Box<dyn futures::Stream<Item = Result<BackupPiece, Status>> + Send + 'static>>;

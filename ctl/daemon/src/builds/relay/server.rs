@@ -11,7 +11,7 @@ use crate::{
 };
 use build_core::plan::ImageRequest;
 use builder::{BaseImages, Client, Job, Progress};
-use futures::{StreamExt, stream, stream::BoxStream};
+use futures::{StreamExt, future::BoxFuture, stream, stream::BoxStream};
 use pki::{Identity, PeerInfo};
 use proto::{
     model::{NodeId, Role},
@@ -37,7 +37,7 @@ pub(crate) fn add_to(routes: Routes, node: Node) -> Routes {
 
 struct RelayService(Node);
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl build_relay_server::BuildRelay for RelayService {
     type RelayBuildStream = BoxStream<'static, Result<wire::RelayMessage, Status>>;
 
@@ -181,14 +181,13 @@ struct RelayedImages {
     store: ImageStore,
 }
 
-#[tonic::async_trait]
 impl BaseImages for RelayedImages {
-    async fn resolve(
-        &self,
-        request: &ImageRequest,
-        progress: &Progress,
-    ) -> Result<Image, Box<dyn Error + Send + Sync>> {
-        self.get(request, progress).await.map_err(|status| status.message().into())
+    fn resolve<'a>(
+        &'a self,
+        request: &'a ImageRequest,
+        progress: &'a Progress,
+    ) -> BoxFuture<'a, Result<Image, Box<dyn Error + Send + Sync>>> {
+        Box::pin(async move { self.get(request, progress).await.map_err(|status| status.message().into()) })
     }
 }
 

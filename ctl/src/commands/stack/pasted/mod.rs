@@ -12,6 +12,7 @@ use crate::{
     client::Client, commands::cluster_support, error::CliError, output::stack_changes,
     parse::choice::ResolveImage,
 };
+use futures::future::BoxFuture;
 use proto::wire::ApplyStackRequest;
 use std::{
     collections::{BTreeSet, HashMap},
@@ -33,14 +34,13 @@ const THREAD_STACK_BYTES: usize = 8 << 20;
 #[derive(Debug)]
 pub struct PastedStacks;
 
-#[tonic::async_trait]
 impl Compose for PastedStacks {
-    async fn diff(&self, channel: Channel, stack: PastedStack) -> Result<StackOutcome, String> {
-        run(channel, stack, true).await
+    fn diff(&self, channel: Channel, stack: PastedStack) -> BoxFuture<'_, Result<StackOutcome, String>> {
+        Box::pin(run(channel, stack, true))
     }
 
-    async fn deploy(&self, channel: Channel, stack: PastedStack) -> Result<StackOutcome, String> {
-        run(channel, stack, false).await
+    fn deploy(&self, channel: Channel, stack: PastedStack) -> BoxFuture<'_, Result<StackOutcome, String>> {
+        Box::pin(run(channel, stack, false))
     }
 }
 

@@ -54,7 +54,7 @@ impl Echo {
     }
 }
 
-#[tonic::async_trait]
+#[proto::rpc_service]
 impl Raft for Echo {
     async fn append(&self, request: Request<RaftMessage>) -> RpcResult<RaftMessage> {
         self.calls.lock().unwrap().push("one");
