@@ -1,0 +1,3 @@
+//! Exists so that cargo resolves the build dependencies.
+
+fn main() {}
