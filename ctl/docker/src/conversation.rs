@@ -6,6 +6,7 @@ use docker_core::container::{
     parts::KnownContainer,
 };
 use http::StatusCode;
+use proto::backoff::Backoff;
 use proto::wire::{
     ContainerInput, ContainerOutput, ContainerRequest, ContainerSize, ContainerState, GetTaskRequest,
     ListContainersRequest, ListNetworksRequest, LocalContainer, LogOptions, MeasureContainersRequest,
@@ -21,12 +22,12 @@ use tonic::{Code, Status, Streaming};
 
 /// Messages that may wait to be sent; then the client waits.
 const INPUTS_MAX: usize = 4;
-/// How often it is looked whether the end of a container has been written down.
-const LOOK: Duration = Duration::from_millis(50);
-/// The longest time between two looks at a container that runs on.
-const LOOK_MAX: Duration = Duration::from_secs(1);
-/// How long that may take.
-const WRITTEN_DOWN: Duration = Duration::from_secs(10);
+/// The first delay between two polls for a container's exit code.
+const POLL_DELAY_MIN: Duration = Duration::from_millis(50);
+/// The longest delay between two polls of a container that is still running.
+const POLL_DELAY_MAX: Duration = Duration::from_secs(1);
+/// The time allowed for the exit code of a stopped container to be recorded.
+const EXIT_CODE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A container that was found.
 #[derive(Debug, Clone)]
@@ -168,18 +169,19 @@ pub async fn task_exit(backend: &Backend, found: &ResolvedContainer) -> Result<i
     let nothing = LogOptions { follow: true, tail: Some(0), ..LogOptions::default() };
     let mut log = open(backend, found, Action::Logs(nothing)).await?;
     while log.outputs.message().await?.is_some() {}
-    let (mut pause, mut ran_at) = (LOOK, Instant::now());
+    let mut backoff = Backoff::new(POLL_DELAY_MIN, POLL_DELAY_MAX);
+    let (mut delay, mut ran_at) = (backoff.next_delay(), Instant::now());
     loop {
         let known = find_container(backend, id).await?.known;
         if let Some(code) = known.task().status.and_then(|status| status.exit_code) {
             return Ok(code);
         }
         if known.is_running() {
-            // It may run for long yet: its log is not kept.
-            (pause, ran_at) = ((pause * 2).min(LOOK_MAX), Instant::now());
-        } else if ran_at.elapsed() >= WRITTEN_DOWN {
+            // Its log is not stored, so the stream ended early and the exit may be far off.
+            (delay, ran_at) = (backoff.next_delay(), Instant::now());
+        } else if ran_at.elapsed() >= EXIT_CODE_TIMEOUT {
             return Err(ApiError::internal(format!("the exit code of container {id} is unknown")));
         }
-        sleep(pause).await;
+        sleep(delay).await;
     }
 }

@@ -10,6 +10,7 @@ use crate::{
 use manager::clock::timestamp;
 use pki::{Material, NodeIdentity, key_id};
 use proto::{
+    backoff::Backoff,
     error_chain::full_chain,
     model::{Role, Timestamp},
 };
@@ -22,10 +23,9 @@ use worker::Certificate;
 const RENEW_SHARE_MIN: f64 = 0.5;
 /// ... to here.
 const RENEW_SHARE_MAX: f64 = 0.8;
-/// Before a step that did not help is taken again; doubled with each time in a row.
-const PAUSE_MIN: Duration = Duration::from_millis(200);
-/// The longest pause.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The first delay before a step that had no effect is retried. It doubles up to [`RETRY_DELAY_MAX`].
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(200);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 /// The longest wait without a look at the clock, which people may set.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
@@ -34,12 +34,12 @@ pub(crate) async fn run(node: Node, parts: Parts) {
     let mut told = parts.managers.told();
     let mut roots = parts.managers.roots();
     let mut renewal = Renewal::of(parts.credentials.identity(), None);
-    let mut pause = PAUSE_MIN;
+    let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
     loop {
         roots.mark_unchanged();
         let step = next_step(&view(&node, &parts, &mut renewal, &mut told));
         if let Step::Wait(mut span) = step {
-            pause = PAUSE_MIN;
+            backoff.reset();
             // The port stays open until there is a step to take: closing it drops the connections that are being set up.
             let idle = async {
                 loop {
@@ -57,13 +57,11 @@ pub(crate) async fn run(node: Node, parts: Parts) {
         if let Err(error) = take(step, &node, &parts).await {
             warn!(?step, error, "cannot apply role or certificate change; retrying");
         }
-        // Taken again at once, a step that does nothing, such as asking for a certificate that comes with
-        // the old role, would be taken for ever.
+        // Without a delay, a step that has no effect, such as a renewal that returns the old role, would busy-loop.
         if next_step(&view(&node, &parts, &mut renewal, &mut told)) == step {
-            with_worker_port(&node, &parts, wait(&mut told, &mut roots, &node, pause)).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            with_worker_port(&node, &parts, wait(&mut told, &mut roots, &node, backoff.next_delay())).await;
         } else {
-            pause = PAUSE_MIN;
+            backoff.reset();
         }
     }
 }
