@@ -6,7 +6,10 @@ use crate::{
     leader::CommitError,
 };
 use manager_core::certificates::{Failure, FailureCause, FailureKind, HostCertificate, TxtRecord};
-use proto::model::{ClusterDns, HostPattern};
+use proto::{
+    backoff::Backoff,
+    model::{ClusterDns, HostPattern},
+};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
@@ -36,14 +39,14 @@ pub(crate) async fn publish(context: &Context, record: &mut Record, value: Strin
     };
     let zone = Zone::open(&zones, &txt.zone).await.map_err(failed)?;
     zone.change(&txt.name, &[Value::Txt(txt.value.clone())], &[]).await.map_err(failed)?;
-    let (deadline, mut delay) = (Instant::now() + PROPAGATION_TIMEOUT, POLL_DELAY);
+    let deadline = Instant::now() + PROPAGATION_TIMEOUT;
+    let mut backoff = Backoff::new(POLL_DELAY, POLL_DELAY_MAX);
     loop {
         match zone.check_served(&txt.name, &txt.value).await {
             Ok(()) => return Ok(()),
             Err(error) if Instant::now() >= deadline => return Err(failed(error)),
-            Err(_) => sleep(delay).await,
+            Err(_) => sleep(backoff.next_delay()).await,
         }
-        delay = (delay * 2).min(POLL_DELAY_MAX);
     }
 }
 

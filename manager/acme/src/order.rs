@@ -17,7 +17,10 @@ use instant_acme::{
     AuthorizationStatus, ChallengeStatus, ChallengeType, Error, Identifier, NewOrder, Order, OrderStatus,
 };
 use manager_core::certificates::{self, FailureCause, FailureKind, HostCertificate, Issued, pem};
-use proto::model::{Challenge, ChallengeKind, Content, HostPattern};
+use proto::{
+    backoff::Backoff,
+    model::{Challenge, ChallengeKind, Content, HostPattern},
+};
 use rcgen::{CertificateParams, DistinguishedName, KeyPair};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -112,7 +115,8 @@ impl Attempt<'_> {
             None => self.create().await?,
         };
         let (mut has_responded, mut has_finalized, mut rejection) = (false, false, None);
-        let (mut delay, mut waited) = (POLL_DELAY, Duration::ZERO);
+        let mut backoff = Backoff::new(POLL_DELAY, POLL_DELAY_MAX);
+        let mut waited = Duration::ZERO;
         loop {
             let status = order.state().status;
             match status {
@@ -121,7 +125,8 @@ impl Attempt<'_> {
                     rejection = self.respond(&mut order).await?;
                 }
                 OrderStatus::Ready if !has_finalized => {
-                    (has_finalized, rejection, delay) = (true, None, POLL_DELAY);
+                    (has_finalized, rejection) = (true, None);
+                    backoff.reset();
                     self.finalize(&mut order, &key).await?;
                     continue;
                 }
@@ -132,13 +137,12 @@ impl Attempt<'_> {
             if waited >= POLL_TIME_MAX {
                 return Err(self.explain_stuck(&mut order, rejection).await);
             }
-            let pause =
-                delay.max(self.session.transport.retry_after().unwrap_or_default().min(POLL_RETRY_AFTER_MAX));
-            sleep(pause).await;
+            let retry_after = self.session.transport.retry_after().unwrap_or_default();
+            let delay = backoff.next_delay().max(retry_after.min(POLL_RETRY_AFTER_MAX));
+            sleep(delay).await;
             let sent = self.context.leader.now();
             order.refresh().await.map_err(|error| self.failure("read the order", &error))?;
-            waited += pause + self.context.leader.now().since(sent);
-            delay = (delay * 2).min(POLL_DELAY_MAX);
+            waited += delay + self.context.leader.now().since(sent);
         }
     }
 

@@ -8,7 +8,7 @@ use manager_core::{
     images::replication::is_up,
     state::State,
 };
-use proto::{aligned_timer::nap, model::Timestamp};
+use proto::{aligned_timer::nap, backoff::Backoff, model::Timestamp};
 use std::time::Duration;
 use tokio::time::sleep;
 use tracing::{debug, warn};
@@ -125,7 +125,7 @@ fn may_start(state: &State, job: &Job, running: &[Job]) -> bool {
 /// Retries a job until it succeeds or is no longer needed, and returns it.
 fn run_job(leader: &VolumeBackups, job: Job) -> BoxFuture<'_, Job> {
     Box::pin(async move {
-        let mut delay = RETRY_DELAY_MIN;
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         while jobs(&leader.store.latest(), Clock::wall()).contains(&job) {
             let result = match &job {
                 Job::Drive(id) => driver::drive(leader, *id).await,
@@ -133,14 +133,14 @@ fn run_job(leader: &VolumeBackups, job: Job) -> BoxFuture<'_, Job> {
                 Job::Retire(retirement) => cleanup::retire(leader, retirement).await,
             };
             let Err(status) = result else { break };
+            let delay = backoff.next_delay();
             // The first failures are expected: a node that returns must stop its old task before the volume is renamed.
-            if delay < RETRY_DELAY_MAX && delay * 2 >= RETRY_DELAY_MAX {
+            if delay < RETRY_DELAY_MAX && backoff.peek() == RETRY_DELAY_MAX {
                 warn!(?job, error = status.message(), "volume job keeps failing; retrying");
             } else {
                 debug!(?job, error = status.message(), "volume job failed; retrying");
             }
             sleep(delay).await;
-            delay = (delay * 2).min(RETRY_DELAY_MAX);
         }
         job
     })
