@@ -91,7 +91,7 @@ impl Lifecycle {
         if !has_exited(task) || is_exempt || policy == ContainerRestartPolicy::No {
             return None;
         }
-        let doubled = self.backoff.saturating_mul(2).clamp(BACKOFF_MIN, BACKOFF_MAX);
+        let doubled = proto::backoff::delay(self.backoff, BACKOFF_MAX, 1).max(BACKOFF_MIN);
         match FinishedRun::of(&task.status) {
             // The restart is recorded and counted, but the task has not been replaced yet.
             _ if self.policy_run > run => Some(self.backoff),

@@ -3,6 +3,7 @@
 use crate::{configuration::Configuration, log::Throttle, shared::Shared};
 use bytes::BytesMut;
 use proto::{
+    backoff::Backoff,
     error_chain::Chain,
     framing::{self, Decoder, FrameError},
     model::{ServiceId, TaskId},
@@ -70,7 +71,7 @@ impl Control {
 
     /// Follows the daemon until `finished`, and then sends a last report.
     pub async fn run(mut self, finished: &CancellationToken) {
-        let mut delay = RETRY_MIN;
+        let mut backoff = Backoff::new(RETRY_MIN, PERIOD);
         while !finished.is_cancelled() {
             let mut session = Session::default();
             if let Err(error) = self.follow(&mut session, finished).await {
@@ -79,13 +80,14 @@ impl Control {
                     Chain(&error)
                 ));
             }
-            delay = if session.has_commands { RETRY_MIN } else { delay };
+            if session.has_commands {
+                backoff.reset();
+            }
             self.configuration.sweep();
             tokio::select! {
-                () = sleep(delay) => {}
+                () = sleep(backoff.next_delay()) => {}
                 () = finished.cancelled() => {}
             }
-            delay = PERIOD.min(delay * 2);
         }
     }
 

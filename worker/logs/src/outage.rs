@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-/// The first pause, and the longest one.
-const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
+/// The first delay before a retry. It doubles up to [`RETRY_DELAY_MAX`].
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// What is known of something that fails for some time.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -12,11 +13,11 @@ pub(crate) struct Outage {
 }
 
 impl Outage {
-    /// Notes a failure, and says how long to wait. It is the first one if `is_new` says so afterwards.
+    /// Records a failure and returns the delay before the retry.
     pub fn failed(&mut self) -> Duration {
-        let pause = PAUSES[0].saturating_mul(1 << self.failures.min(10)).min(PAUSES[1]);
+        let delay = proto::backoff::delay(RETRY_DELAY_MIN, RETRY_DELAY_MAX, self.failures);
         self.failures = self.failures.saturating_add(1);
-        pause
+        delay
     }
 
     /// Whether there was one failure so far.

@@ -9,6 +9,7 @@ use crate::{
     sink::{SendError, Sink},
 };
 use proto::{
+    backoff::Backoff,
     error_chain::full_chain,
     model::{
         Problems, TaskId,
@@ -34,8 +35,9 @@ use worker_runtime::{
     logs::{self, LogError, LogPlace, LogReader},
 };
 
-/// How often a log is looked at: soon after something came, and less often while nothing does.
-const STEPS: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(1)];
+/// The first delay between two polls of a log. It doubles up to [`POLL_DELAY_MAX`] while the log is idle.
+const POLL_DELAY_MIN: Duration = Duration::from_millis(50);
+const POLL_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// What was written down when the container was made: what is sent of it, and where to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,7 +141,8 @@ impl Sender {
         let Some((mut sink, mut reader, mut split)) = blocking(move || open(&folder, &dir)).await? else {
             return Ok(());
         };
-        let (mut outage, mut step) = (Outage::default(), STEPS[0]);
+        let mut outage = Outage::default();
+        let mut poll_backoff = Backoff::new(POLL_DELAY_MIN, POLL_DELAY_MAX);
         let (mut unread, mut is_place_lost) = (Outage::default(), false);
         let mut missed = 0;
         loop {
@@ -154,7 +157,7 @@ impl Sender {
                 missed = reader.missed_files();
             }
             if !entries.is_empty() {
-                step = STEPS[0];
+                poll_backoff.reset();
                 self.deliver(&mut sink, &mut entries, &mut outage).await;
                 // Of a batch that was cut short all is sent again: twice is better than never.
                 if entries.is_empty() {
@@ -171,11 +174,10 @@ impl Sender {
                 Then::Read => {}
                 Then::Wait => {
                     tokio::select! {
-                        () = sleep(step) => {}
+                        () = sleep(poll_backoff.next_delay()) => {}
                         () = self.look.notified() => {}
                         () = self.stop.cancelled() => return Ok(()),
                     }
-                    step = (step * 2).min(STEPS[1]);
                 }
                 Then::Fail(error) if is_final(&error) => return Err(error.into()),
                 Then::Fail(error) => {

@@ -3,6 +3,7 @@
 use super::node::Node;
 use crate::network::host_ports::{Listeners, PortError, tcp_tables};
 use proto::{
+    backoff::Backoff,
     error_chain::Chain,
     model::{PublishedPort, Task},
 };
@@ -17,11 +18,11 @@ use worker_core::{
 };
 use worker_network::{Namespace, tcp_sockets};
 
-/// How soon it is looked again, at first.
-const SOON: Duration = Duration::from_millis(10);
+/// The shortest delay between two polls of a container's sockets.
+const POLL_DELAY_MIN: Duration = Duration::from_millis(10);
 
-/// How late it is looked again at most.
-const LATE: Duration = Duration::from_millis(200);
+/// The longest delay between two polls.
+const POLL_DELAY_MAX: Duration = Duration::from_millis(200);
 
 /// How long there must have been no connections: one may be on its way, sent by a node just before it
 /// let go.
@@ -81,7 +82,7 @@ async fn listening(node: &Node, task: &Task) -> Result<(), PortError> {
             return Ok(());
         }
         // Clients wait as well: it is noticed late by an eighth of the time that it took.
-        sleep((begun.elapsed() / 8).clamp(SOON, LATE)).await;
+        sleep((begun.elapsed() / 8).clamp(POLL_DELAY_MIN, POLL_DELAY_MAX)).await;
     }
 }
 
@@ -90,7 +91,7 @@ async fn drained(node: &Node, task: &Task) -> Result<(), PortError> {
     let proxies =
         node.networks.applied_ingress().map(|ingress| proxy_addresses(&ingress)).unwrap_or_default();
     let count = async || in_use(&container, &proxies).await;
-    let mut pause = SOON;
+    let mut backoff = Backoff::new(POLL_DELAY_MIN, POLL_DELAY_MAX);
     loop {
         if count().await? == 0 {
             sleep(QUIET).await;
@@ -98,8 +99,7 @@ async fn drained(node: &Node, task: &Task) -> Result<(), PortError> {
                 return Ok(());
             }
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(LATE);
+        sleep(backoff.next_delay()).await;
     }
 }
 

@@ -9,6 +9,7 @@ use crate::{
 };
 use proto::{
     aligned_timer::nap,
+    backoff::Backoff,
     error_chain::Chain,
     model::{DnsConfig, NetworkId, TaskId},
 };
@@ -37,10 +38,8 @@ use worker_runtime::{Running, RunningError};
 /// How often it is looked whether the host has other name servers.
 const LOOK: Duration = Duration::from_secs(3);
 
-/// How long after it failed a name server is opened again; each further time twice as long.
-const RETRY: Duration = Duration::from_secs(1);
-
-/// The longest wait before one is opened again.
+/// The first delay before retrying a DNS server that failed to start. It doubles up to [`RETRY_MAX`].
+const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(60);
 
 /// The name servers of a node's containers.
@@ -190,14 +189,13 @@ impl DnsServers {
         }
     }
 
-    /// Tries again what could not be opened, for ever.
+    /// Retries the servers that failed to start. Never returns.
     pub(crate) async fn retry(&self, known: &Networks) {
         loop {
             self.failed.notified().await;
-            let mut wait = RETRY;
+            let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
             while !self.lock().waiting.is_empty() {
-                sleep(wait).await;
-                wait = (wait * 2).min(RETRY_MAX);
+                sleep(backoff.next_delay()).await;
                 self.retry_all(known).await;
             }
         }

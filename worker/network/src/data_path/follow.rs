@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use proto::backoff::Backoff;
 use proto::error_chain::full_chain;
 use proto::model::network::IPV6_MTU_MIN;
 use proto::model::{EncryptionStage, TunnelConfig, TunnelDevice, TunnelReport};
@@ -50,7 +51,8 @@ impl Network {
         let mut stop = pin!(stop);
         let mut changes = self.data_path.config.subscribe();
         let mut previous: Option<Arc<DataPathConfig>> = None;
-        let (mut report, mut retry) = (TunnelReport::default(), RETRY_MIN);
+        let mut report = TunnelReport::default();
+        let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
         loop {
             let config = Arc::clone(&changes.borrow_and_update());
             let is_new = previous.replace(config.clone()).is_none_or(|before| !Arc::ptr_eq(&before, &config));
@@ -68,8 +70,12 @@ impl Network {
 
             let has_failed = report.error.is_some();
             let is_polling = encryption.is_some_and(|tunnel| awaits_handshakes(tunnel, &report));
-            let delay = if has_failed { retry } else { HANDSHAKE_POLL };
-            retry = if has_failed { (retry * 2).min(RETRY_MAX) } else { RETRY_MIN };
+            let delay = if has_failed {
+                backoff.next_delay()
+            } else {
+                backoff.reset();
+                HANDSHAKE_POLL
+            };
             // No arm has state to lose when it is cancelled.
             tokio::select! {
                 () = &mut stop => return,

@@ -36,7 +36,7 @@ pub(crate) mod mounts;
 mod oci_runtime;
 pub(crate) mod os;
 pub(crate) mod outputs;
-mod patience;
+mod poll;
 mod prepare;
 mod stage;
 mod stdio;

@@ -6,7 +6,7 @@
 use super::{
     create::{Streams, told_so_far},
     failure::StartFailure,
-    os, patience,
+    os, poll,
     terminal::{self, Terminal},
 };
 use crate::{
@@ -168,7 +168,7 @@ impl Commands {
         let mut command = self.command(operation);
         command.args(args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(stderr);
         let mut child = command.spawn().map_err(failed)?;
-        match patience::until(Instant::now() + limit, || child.try_wait().transpose()) {
+        match poll::until(Instant::now() + limit, || child.try_wait().transpose()) {
             Some(ended) => self.done(operation, ended, || told_so_far(&mut said).unwrap_or_default()),
             None => {
                 // It is collected like all that ends in the container.
