@@ -123,23 +123,6 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_comes_late_may_renew_its_certificate_and_nothing_else() {
-        let (node, now) = (NodeId::from_bits(7), std::time::SystemTime::UNIX_EPOCH);
-        let cluster = proto::model::ClusterId::from_bits(1);
-        let late =
-            NodeIdentity { node, role: Role::Manager, cluster, issued: now, not_before: now, not_after: now };
-        let peer = PeerInfo {
-            addr: "10.0.0.7:1".parse().unwrap(),
-            identity: Some(Identity::Late(late)),
-            known: Default::default(),
-        };
-        for rule in crate::rpc::access::rules() {
-            let caller = Caller::of_peer(&peer, rule.path, &HeaderMap::new());
-            assert_eq!(caller.is_ok(), rule.path == "/shoal.v1.Ca/Renew", "{}", rule.path);
-        }
-    }
-
-    #[test]
     fn a_token_is_shown_in_a_header_and_a_malformed_one_makes_no_stranger() {
         let token = ApiToken::new("root", "0123456789abcdefghijklmno");
         let known = CallerKind::Person(Proof::Token(token.digest()));

@@ -28,8 +28,8 @@ pub mod recovery;
 pub mod rpc;
 pub mod volume_backups;
 
-pub use manager::{Manager, ManagerConfig, StartError, new_join_tokens};
-pub use recovery::stale_generation::Successor;
+pub use manager::{Manager, ManagerConfig};
+pub use recovery::{bootstrap::new_join_tokens, stale_generation::Successor, start_error::StartError};
 
 #[cfg(test)]
 #[global_allocator]

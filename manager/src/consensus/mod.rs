@@ -14,16 +14,32 @@ pub mod store;
 
 pub use elections::{Call, FailureDetector};
 
-use crate::manager::StartError;
 use elections::PreVoter;
-use manager_store::raft::{DiskThread, LogStore, SnapshotStore};
+use manager_store::raft::{DiskThread, LogStore, RaftStoreError, SnapshotStore};
 use proto::wire::raft_server::RaftServer;
-use raft::{Feed, Network, Raft, RaftId, RaftService, StateMachine, check_state};
+use raft::{Feed, Network, OlderProgram, Raft, RaftId, RaftService, StateMachine, check_state};
 use snapshots::{Course, LOG_BYTES, level_of};
 use std::{future::Future, sync::Arc};
 use storage::disk::Disk;
 use store::Store;
 use tokio::sync::watch;
+
+/// A failure to start a Raft member.
+#[derive(Debug, thiserror::Error)]
+pub enum ConsensusError {
+    /// The log cannot be read.
+    #[error("cannot read the Raft log")]
+    Log(#[source] RaftStoreError),
+    /// The snapshot cannot be loaded.
+    #[error("cannot read the Raft snapshot")]
+    Snapshot(#[source] openraft::StorageError<RaftId>),
+    /// The binary is older than the cluster's state.
+    #[error(transparent)]
+    Older(#[from] OlderProgram),
+    /// openraft does not start.
+    #[error("cannot start Raft: {0}")]
+    Raft(String),
+}
 
 /// A member of the group, or one that waits to become one.
 pub struct Consensus {
@@ -50,20 +66,20 @@ impl Consensus {
         settings: openraft::Config,
         disk: DiskThread<D>,
         network: Network,
-    ) -> Result<Self, StartError> {
+    ) -> Result<Self, ConsensusError> {
         let snapshots = SnapshotStore::new(disk.clone());
-        let log = LogStore::open(disk).await.map_err(StartError::Log)?.behind(snapshots.clone());
+        let log = LogStore::open(disk).await.map_err(ConsensusError::Log)?.behind(snapshots.clone());
         let (written, saved_bytes) = (log.written(), snapshots.bytes());
         let (log, synced) = log.ahead_of_disk(me);
         let network = network.behind(synced.clone());
         let feed = Feed::default();
-        let machine = StateMachine::open(snapshots, feed.clone()).await.map_err(StartError::Snapshot)?;
+        let machine = StateMachine::open(snapshots, feed.clone()).await.map_err(ConsensusError::Snapshot)?;
         let machine = machine.behind(synced);
         let saved = feed.snapshot();
         check_state(&saved)?;
         let raft = Raft::new(me, Arc::new(settings), network.clone(), log, machine)
             .await
-            .map_err(|error| StartError::Group(error.to_string()))?;
+            .map_err(|error| ConsensusError::Raft(error.to_string()))?;
         let store = Store::new(feed, raft.clone());
         let voter = PreVoter::new(me, raft.clone(), network);
         let course = Course { level: level_of(&saved), written, saved: saved_bytes, log_bytes: LOG_BYTES };

@@ -1,11 +1,11 @@
 //! Initial state of a new cluster: the cluster object, its first node and the ingress network.
 
-use crate::clock::new_id;
+use crate::clock::{new_id, new_secret};
 use manager_core::{
     ipam,
     state::{Change, State, Transaction},
 };
-use proto::model::{Cluster, Node};
+use proto::model::{Cluster, JoinTokens, Node};
 
 /// The first transaction of a cluster.
 pub(crate) fn founding(cluster: Cluster, node: Node) -> Transaction {
@@ -19,6 +19,11 @@ pub(crate) fn founding(cluster: Cluster, node: Node) -> Transaction {
         founding.changes.extend(ingress.map(|network| Change::PutNetwork(Box::new(network))));
     }
     founding
+}
+
+/// Generates the secrets of a new cluster's join tokens.
+pub fn new_join_tokens() -> JoinTokens {
+    JoinTokens { worker: new_secret(), manager: new_secret() }
 }
 
 #[cfg(test)]

@@ -7,7 +7,12 @@
 
 use crate::{
     consensus::raft::{Feed, Member, RaftId, StateMachine, TypeConfig, incarnation_of, log_audit},
-    manager::{ManagerConfig, ManagerDisk, StartError, new_join_tokens, open_disk},
+    recovery::{
+        autolock::Vault,
+        bootstrap::new_join_tokens,
+        database::{ManagerDisk, open_disk},
+        start_error::StartError,
+    },
 };
 use futures::future::BoxFuture;
 use manager_core::{cluster::force_new_cluster::refounded, state::State};
@@ -19,9 +24,19 @@ use openraft::{
 use proto::model::{Cluster, JoinTokens, ManagerStatus, Node, NodeId, NodeState, Role, Timestamp};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
     sync::Arc,
 };
 use tracing::info;
+
+/// The database and identity of the manager that becomes the only Raft member.
+pub struct MemberConfig {
+    pub(crate) data_dir: PathBuf,
+    pub(crate) vault: Vault,
+    pub(crate) node: NodeId,
+    pub(crate) raft_id: RaftId,
+    pub(crate) advertise_addr: String,
+}
 
 /// Says why a cluster could not be founded anew. The database is as it was.
 #[derive(Debug, thiserror::Error)]
@@ -65,7 +80,7 @@ struct Known {
 
 /// Makes the cluster of a manager's database one that has no other manager. The manager must not run. Answers with the cluster.
 pub fn go_on_alone(
-    config: &ManagerConfig,
+    config: &MemberConfig,
     now: Timestamp,
 ) -> BoxFuture<'_, Result<Arc<Cluster>, ForceNewClusterError>> {
     Box::pin(async move {
@@ -79,7 +94,7 @@ pub fn go_on_alone(
 /// Makes a cluster of a state from a backup, in the empty database of a new manager. Its join tokens are new. Answers with the
 /// cluster.
 pub fn restore(
-    config: &ManagerConfig,
+    config: &MemberConfig,
     state: State,
     founder: Node,
     now: Timestamp,
@@ -91,13 +106,13 @@ pub fn restore(
     })
 }
 
-async fn open(config: &ManagerConfig) -> Result<DiskThread<ManagerDisk>, ForceNewClusterError> {
+async fn open(config: &MemberConfig) -> Result<DiskThread<ManagerDisk>, ForceNewClusterError> {
     Ok(open_disk(config.data_dir.clone(), config.vault.clone()).await?)
 }
 
 async fn found(
     disk: DiskThread<ManagerDisk>,
-    config: &ManagerConfig,
+    config: &MemberConfig,
     known: &Known,
     mut founder: Node,
     tokens: Option<JoinTokens>,
@@ -193,7 +208,7 @@ pub(crate) async fn write(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{consensus::raft::raft_id_of, recovery::autolock::Vault};
+    use crate::consensus::raft::raft_id_of;
 
     #[tokio::test]
     async fn a_founding_counts_though_its_node_was_cut_off_before_it_wrote_the_new_number_down() {

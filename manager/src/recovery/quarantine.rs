@@ -2,7 +2,7 @@
 //!
 //! The copy stays in the manager's directory, next to its key, so that a demoted node keeps no cluster secrets.
 
-use crate::manager::{DATABASE, StartError};
+use super::{DATABASE, start_error::StartError};
 use manager_store::raft::RaftStoreError;
 use std::{
     fs::{self, File},

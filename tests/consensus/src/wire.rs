@@ -37,7 +37,7 @@ use tower::util::MapRequestLayer;
 use turmoil::net::{TcpListener, TcpStream};
 
 const PORT: u16 = 2377;
-/// As `manager::manager` has it.
+/// As `manager::manager::listener` has it.
 const KEEPALIVE_PERIOD: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIME_MAX: Duration = Duration::from_secs(3);
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);

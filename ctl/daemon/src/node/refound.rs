@@ -95,7 +95,7 @@ impl Node {
         // Under a number of its own: what managers of the old group still send is meant for the old one.
         let incarnation = membership.incarnation + 1;
         let config = self.manager_config(&Membership { incarnation, ..membership }, &parts.credentials);
-        let cluster = force_new_cluster::go_on_alone(&config, Clock::start().now()).await?;
+        let cluster = force_new_cluster::go_on_alone(&config.member(), Clock::start().now()).await?;
         let membership = parts.managers.change(|kept| {
             kept.incarnation = incarnation;
             let alone = vec![kept.advertise_addr.clone()];
@@ -196,7 +196,8 @@ impl Node {
         let config = self.manager_config(&membership, &credentials);
         let begun = async {
             store_blobs.await?;
-            let cluster = force_new_cluster::restore(&config, state, node, Clock::start().now()).await?;
+            let cluster =
+                force_new_cluster::restore(&config.member(), state, node, Clock::start().now()).await?;
             let following =
                 ClusterGeneration { generation: cluster.generation.number, ..ClusterGeneration::default() };
             let membership = Membership { following, ..membership };

@@ -27,7 +27,7 @@ pub struct ControlService {
     /// The state, which is changed in the name of whoever makes a call.
     pub store: Store,
     /// The rest, which all calls share.
-    pub means: Arc<ControlDeps>,
+    pub deps: Arc<ControlDeps>,
 }
 
 /// What calls are answered with besides the state.
@@ -60,7 +60,7 @@ impl Deref for ControlService {
     type Target = ControlDeps;
 
     fn deref(&self) -> &ControlDeps {
-        &self.means
+        &self.deps
     }
 }
 
@@ -99,7 +99,7 @@ impl ControlService {
 
     /// The service in the name of whoever makes a call.
     fn by<T>(&self, request: &Request<T>) -> Result<Self, Status> {
-        Ok(Self { store: self.store.by(author_of(request)?), means: self.means.clone() })
+        Ok(Self { store: self.store.by(author_of(request)?), deps: self.deps.clone() })
     }
 }
 

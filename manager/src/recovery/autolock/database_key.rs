@@ -7,7 +7,7 @@ use super::{
     Vault, VaultError,
     vault::{replace, wipe},
 };
-use crate::manager::Manager;
+use crate::recovery::has_database;
 use std::{fs::OpenOptions, io, path::Path};
 use storage::sealed::{DATA_KEY_BYTES, DataKey, SealError, read_private};
 
@@ -27,7 +27,7 @@ pub(crate) fn database_key(dir: &Path, vault: &Vault) -> Result<DataKey, VaultEr
         }
         Err(SealError::ReadKey { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
             // An earlier program made this one, under the data key itself.
-            if Manager::has_log(dir) {
+            if has_database(dir) {
                 return vault.open();
             }
             let key = DataKey::generate()?;

@@ -4,8 +4,11 @@ use super::{BackupError, BackupKey, Header, read_state};
 use crate::{
     clock::new_id,
     consensus::raft::{AddressBook, Entry, Feed, Member, Network, Raft, StateMachine, raft_id_of, settings},
-    manager::{StartError, open_disk_with},
-    recovery::force_new_cluster::{ForceNewClusterError, write},
+    recovery::{
+        database::open_disk_with,
+        force_new_cluster::{ForceNewClusterError, write},
+        start_error::StartError,
+    },
 };
 use futures::future::BoxFuture;
 use manager_core::state::State;

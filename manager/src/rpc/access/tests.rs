@@ -1,7 +1,10 @@
 //! The table of who may call what.
 
 use super::*;
+use crate::caller::Caller;
+use http::HeaderMap;
 use manager_core::authz::Proof;
+use pki::{Identity, NodeIdentity, PeerInfo};
 use proto::{
     model::{NodeId, PersonId, Timestamp, TokenDigest},
     testing::assert_generated,
@@ -82,5 +85,22 @@ fn aligned(lines: &[String]) -> String {
 fn root_on_a_manager_may_do_all_that_people_may() {
     for rule in rules() {
         assert_eq!(may(rule.who, CallerKind::Local), rule.who.level().is_some() || rule.who == Who::Anyone);
+    }
+}
+
+#[test]
+fn a_node_that_comes_late_may_renew_its_certificate_and_nothing_else() {
+    let (node, now) = (NodeId::from_bits(7), std::time::SystemTime::UNIX_EPOCH);
+    let cluster = proto::model::ClusterId::from_bits(1);
+    let late =
+        NodeIdentity { node, role: Role::Manager, cluster, issued: now, not_before: now, not_after: now };
+    let peer = PeerInfo {
+        addr: "10.0.0.7:1".parse().unwrap(),
+        identity: Some(Identity::Late(late)),
+        known: Default::default(),
+    };
+    for rule in rules() {
+        let caller = Caller::of_peer(&peer, rule.path, &HeaderMap::new());
+        assert_eq!(caller.is_ok(), rule.path == "/shoal.v1.Ca/Renew", "{}", rule.path);
     }
 }
