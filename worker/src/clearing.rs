@@ -4,11 +4,11 @@
 use crate::{
     blocking::blocking,
     build,
+    error::WorkerError,
     executor::{secret_files::SecretFiles, task_files::TaskFiles},
     proxies,
     storage::volumes::Volumes,
     task_store,
-    worker::WorkerError,
 };
 use proto::{
     error_chain::Chain,

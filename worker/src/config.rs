@@ -1,10 +1,6 @@
 //! What a worker is told, and what it is given.
 
-use crate::{
-    data_path::TunnelKeyStore,
-    events::OwnEvents,
-    session::{Jitter, connect::Connector},
-};
+use crate::{connector::Connector, data_path::TunnelKeyStore, events::OwnEvents};
 use proto::model::{NodeDescription, log::LogConfig};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use storage::sealed::DataKey;
@@ -74,6 +70,9 @@ impl DaemonSockets {
         self.api.iter().chain(&self.docker)
     }
 }
+
+/// Returns a random number on each call.
+pub type Jitter = Box<dyn Fn() -> u32 + Send + Sync>;
 
 /// Frees about this many bytes of a cache in the data directory, and returns how many it freed.
 pub type CacheReclaimer = Arc<dyn Fn(u64) -> futures::future::BoxFuture<'static, u64> + Send + Sync>;

@@ -40,9 +40,11 @@ mod build;
 mod clearing;
 mod clock;
 mod config;
+mod connector;
 mod containers;
 mod data_path;
 mod driver;
+mod error;
 mod events;
 mod executor;
 pub mod ledger;
@@ -64,9 +66,11 @@ pub use build::{
     BuildCommand, BuildMount, BuildNetwork, BuildOutput, BuildRunError, BuildRunner, BuildSettings,
 };
 pub use clearing::{StandaloneState, clear_cluster, clear_machine, standalone_state};
-pub use config::{BuiltinConnections, CacheReclaimer, DaemonSockets, Facilities, WorkerConfig};
+pub use config::{BuiltinConnections, CacheReclaimer, DaemonSockets, Facilities, Jitter, WorkerConfig};
+pub use connector::{ConnectError, Connector, ManagerPeer};
 pub use containers::{ContainerFiles, ContainerFilesError, Containers};
 pub use data_path::{KeyStoreError, TunnelKeyStore};
+pub use error::WorkerError;
 pub use events::OwnEvents;
 pub use executor::devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};
 pub use executor::userns::{RemapError, users_in};
@@ -74,8 +78,6 @@ pub use load::load_history_dir;
 pub use network::host_routes::surrounded;
 pub use network::local_subnets::own_network;
 pub use recover::RecoverError;
-pub use session::Jitter;
-pub use session::connect::{ConnectError, Connector, ManagerPeer};
 pub use session::description::describe;
 pub use standalone::plugins::RunningPlugins;
 pub use standalone::{
@@ -88,7 +90,7 @@ pub use storage::volumes::{
     NamedVolume, NamedVolumeError, NamedVolumes, StepContext, VolumeCopies, VolumeStepError,
 };
 pub use task_store::ledger_dir;
-pub use worker::{Handle, Worker, WorkerError};
+pub use worker::{Handle, Worker};
 pub use worker_core::{
     container_defaults::ContainerDefaults,
     disk::DiskMarks,

@@ -1,8 +1,8 @@
 //! Opens and closes the database of the [`Ledger`], and removes a cluster's rows from it.
 
 use crate::{
+    error::WorkerError,
     ledger::{Ledger, LedgerError, copy_ledger},
-    worker::WorkerError,
 };
 use proto::error_chain::Chain;
 use std::{

@@ -1,15 +1,18 @@
 //! Node-local subnets for this node's containers: chosen once, and kept for as long as its containers may be
 //! running.
 
-use crate::{network::host_routes::around, recover::Recovered};
+use crate::network::host_routes::around;
 use proto::model::Name;
 use std::{
     fs, io,
     path::{Path, PathBuf},
 };
 use tracing::{info, warn};
-use worker_core::network::{Ipv4Subnet, OwnSubnets, choice::overlap, local::LocalNetwork};
-use worker_network::NetworkConfig;
+use worker_core::{
+    network::{Ipv4Subnet, OwnSubnets, choice::overlap, local::LocalNetwork},
+    tables::Tables,
+};
+use worker_network::{Adopted, NetworkConfig};
 
 /// The file in the run folder, which goes as the containers do when the machine restarts.
 const FILE: &str = "own-subnets.json";
@@ -54,17 +57,15 @@ pub(crate) enum MoveError {
 pub(crate) fn move_bridge(
     config: &mut NetworkConfig,
     ipv4: Ipv4Subnet,
-    recovered: &Recovered,
+    adopted: &[Adopted],
+    cluster: Option<&Tables>,
     local: &[LocalNetwork],
 ) -> Result<(), MoveError> {
-    if recovered.adopted.iter().any(|container| !container.attachment.addresses.is_empty()) {
+    if adopted.iter().any(|container| !container.attachment.addresses.is_empty()) {
         return Err(MoveError::InUse);
     }
-    let cluster = recovered
-        .networks
-        .iter()
-        .flat_map(|tables| tables.iter())
-        .map(|(_, it)| (&it.info.name, it.info.ipv4));
+    let cluster =
+        cluster.into_iter().flat_map(|tables| tables.iter()).map(|(_, it)| (&it.info.name, it.info.ipv4));
     let mut networks = local.iter().map(|it| (&it.spec.name, it.ipv4)).chain(cluster);
     if let Some((name, _)) = networks.find(|(_, pool)| overlap(&pool.subnet.into(), &ipv4.net())) {
         return Err(MoveError::Overlap(name.clone()));

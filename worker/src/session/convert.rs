@@ -1,7 +1,7 @@
 //! What the agent and the managers say, between the wire's form and the agent's.
 
 use super::message;
-use crate::session::connect::ManagerPeer;
+use crate::connector::ManagerPeer;
 use proto::{
     convert::WireError,
     model::{Role, TaskId, TaskStatus},

@@ -6,11 +6,12 @@ use super::{
 };
 use crate::{
     board::Board,
+    connector::Connector,
     containers::Containers,
     executor::{Node, credentials::CredentialStore, secrets::SecretStore},
     logs::Demands,
     network::networks::Networks,
-    session::{connect::Connector, network_checks::NetworkChecks},
+    session::network_checks::NetworkChecks,
 };
 use proto::{
     aligned_timer::ticks,

@@ -7,7 +7,6 @@
 //!                                      '-------> goodbye, when the daemon stops
 //! ```
 
-pub(crate) mod connect;
 mod convert;
 mod data_path;
 pub(crate) mod description;
@@ -20,6 +19,8 @@ mod usage;
 
 use crate::{
     board::Board,
+    config::Jitter,
+    connector::{ConnectError, Connector},
     containers::Containers,
     data_path::DataPathStore,
     executor::{Node, credentials::CredentialStore, secrets::SecretStore},
@@ -27,7 +28,6 @@ use crate::{
     network::networks::Networks,
     standalone::{StandaloneContainers, uplink::Uplink},
 };
-use connect::{ConnectError, Connector};
 use exchange::Exchange;
 use network_checks::NetworkChecks;
 use proto::{
@@ -74,9 +74,6 @@ const OUTBOUND_MAX: usize = 16;
 
 /// The largest message taken: a full set of some ten thousand tasks.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
-
-/// Gives a random number each time it is asked.
-pub type Jitter = Box<dyn Fn() -> u32 + Send + Sync>;
 
 /// What a session brings.
 pub(crate) enum Incoming {
