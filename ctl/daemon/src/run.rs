@@ -1,4 +1,4 @@
-//! The daemon from its start to its end.
+//! Starting, running and stopping the daemon.
 
 use crate::{
     alerts,
@@ -49,56 +49,56 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The longest pause.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// How often the node looks whether it still has its address, and its agent.
-const LOOK_PERIOD: Duration = Duration::from_secs(5);
+/// Interval between checks for a changed address or a failed agent.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The mode of the data folder.
+/// The mode of the data directory.
 const DATA_DIR_MODE: u32 = 0o710;
 
 /// Replaces the inherited umask, as in dockerd: containers must be able to read the files that the daemon generates for
 /// them. Private files and directories are created with explicit modes.
 const UMASK: Mode = Mode::from_bits_truncate(0o022);
 
-/// How long calls under way may take to end when the daemon stops.
-const ANSWERING_TIME_MAX: Duration = Duration::from_secs(2);
+/// Time allowed for in-flight requests to finish at shutdown.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Says why the daemon can't run.
+/// A failure to run the daemon.
 #[derive(Debug, thiserror::Error)]
 pub enum DaemonError {
-    /// Only root can make containers.
+    /// Creating containers requires root.
     #[error("the daemon must run as root: start it with sudo or `systemctl start shoal`")]
     NotRoot,
-    /// A folder can't be made.
+    /// A directory cannot be created.
     #[error("cannot create `{path}`")]
     Folder {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The images can't be opened.
+    /// The image store cannot be opened.
     #[error("cannot open the image store in `{path}`")]
     Images {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: StoreError,
     },
-    /// The socket can't be used.
+    /// The unix socket cannot be bound.
     #[error(transparent)]
     Socket(#[from] SocketError),
-    /// Docker's clients can't be listened for.
+    /// The Docker API cannot listen.
     #[error(transparent)]
     Docker(#[from] DockerError),
-    /// Prometheus can't be listened for.
+    /// The metrics endpoint cannot listen.
     #[error(transparent)]
     Metrics(#[from] MetricsError),
     /// The registry cannot listen.
     #[error(transparent)]
     Registry(#[from] ListenError),
-    /// The socket broke.
+    /// The server on the unix socket failed.
     #[error("the daemon's socket failed")]
     Serve(#[source] tonic::transport::Error),
 }
@@ -122,15 +122,15 @@ async fn run_until(
         return Err(DaemonError::NotRoot);
     }
     umask(UMASK);
-    // Keys and secrets are in its memory. Programs that it starts are dumped as before: this ends with an exec, other than a
-    // limit of the size, which containers would inherit.
+    // The daemon's memory holds keys and secrets. This flag is reset on exec, whereas containers would inherit
+    // RLIMIT_CORE.
     if let Err(error) = prctl::set_dumpable(false) {
         warn!(%error, "cannot disable core dumps; a crash may write the daemon's keys to disk");
     }
     for path in [&config.data_dir, &config.run_dir] {
         std::fs::create_dir_all(path).map_err(|source| DaemonError::Folder { path: path.clone(), source })?;
     }
-    // Nobody but root gets to anything in it, whatever its own mode is.
+    // Denies other users access to the contents, whatever their modes are.
     let path = &config.data_dir;
     std::fs::set_permissions(path, Permissions::from_mode(DATA_DIR_MODE))
         .map_err(|source| DaemonError::Folder { path: path.clone(), source })?;
@@ -152,22 +152,22 @@ async fn run_until(
     let others = metrics_listener.iter().chain(registry_listener.iter().map(|listener| &listener.tcp));
     let ((registry, to_registry), (dashboard, to_dashboard)) = (mpsc::channel(1), mpsc::channel(1));
     let volume_agent = VolumeAgent::new(&config.data_dir);
-    let sweeping = tokio::spawn(volume_agent.clone().sweep());
+    let volume_sweeper = tokio::spawn(volume_agent.clone().sweep());
     let node = Node::new(config.clone(), Arc::new(NodeServices { dashboard: handler.clone(), volume_agent }))
         .with_api_listeners(tcp_addresses(&docker_listeners, others))
         .with_builtin(BuiltinConnections { registry, dashboard });
-    // The socket answers from the first moment on, so that a node in trouble can say so.
-    let resuming = tokio::spawn(take_part(node.clone()));
+    // The node resumes in the background, so that the socket can report a failure to resume.
+    let supervisor = tokio::spawn(supervise(node.clone()));
     info!(socket = %config.socket.display(), version = config.version, "daemon started");
-    let telling = metrics_listener.map(|listener| tokio::spawn(metrics::serve(listener, node.clone())));
-    let serving_registry =
-        tokio::spawn(registry::server::serve(registry_listener, to_registry, node.clone()));
-    let serving_dashboard = tokio::spawn(dashboard::serve(to_dashboard, node.clone(), handler));
-    let alerting = tokio::spawn(alerts::run(node.clone()));
+    let metrics_server =
+        metrics_listener.map(|listener| tokio::spawn(metrics::serve(listener, node.clone())));
+    let registry_server = tokio::spawn(registry::server::serve(registry_listener, to_registry, node.clone()));
+    let dashboard_server = tokio::spawn(dashboard::serve(to_dashboard, node.clone(), handler));
+    let alert_loop = tokio::spawn(alerts::run(node.clone()));
     let switch = Switch::new(LocalService { node: node.clone(), store });
     let stopping = node.stopping().clone();
     let backend = docker::backend(node.clone(), switch.clone());
-    let serving_docker = join_all(
+    let docker_servers = join_all(
         docker_listeners
             .into_iter()
             .map(|listener| docker_api::serve(listener, backend.clone(), stopping.cancelled())),
@@ -175,24 +175,24 @@ async fn run_until(
     if let Err(error) = systemd::notify_ready() {
         warn!(%error, "cannot notify systemd of readiness");
     }
-    let serving = async {
-        let serving = socket::serve(listener, switch.clone(), stopping.cancelled());
-        tokio::join!(serving, serving_docker).0
+    let api_servers = async {
+        let socket_server = socket::serve(listener, switch.clone(), stopping.cancelled());
+        tokio::join!(socket_server, docker_servers).0
     };
-    tokio::pin!(serving);
+    tokio::pin!(api_servers);
     let served = tokio::select! {
-        served = &mut serving => served,
+        served = &mut api_servers => served,
         () = stop => {
             stopping.cancel();
-            // Whoever follows logs or waits for a leave would keep the daemon for ever.
-            timeout(ANSWERING_TIME_MAX, serving).await.unwrap_or(Ok(()))
+            // A client that follows logs or waits for a leave would block the shutdown forever.
+            timeout(DRAIN_TIMEOUT, api_servers).await.unwrap_or(Ok(()))
         }
     };
     drop(docker_link);
-    resuming.abort();
-    sweeping.abort();
-    alerting.abort();
-    for server in telling.into_iter().chain([serving_registry, serving_dashboard]) {
+    supervisor.abort();
+    volume_sweeper.abort();
+    alert_loop.abort();
+    for server in metrics_server.into_iter().chain([registry_server, dashboard_server]) {
         server.abort();
     }
     let is_host_stopping = systemd::is_host_stopping().await;
@@ -247,11 +247,11 @@ fn tcp_addresses<'a>(
 }
 
 /// Resumes the node, and restarts it whenever its address has changed or its agent has failed.
-async fn take_part(node: Node) {
+async fn supervise(node: Node) {
     resume(node.clone()).await;
     let (mut resumed, mut pause) = (Instant::now(), PAUSE_MIN);
     loop {
-        nap(LOOK_PERIOD).await;
+        nap(CHECK_INTERVAL).await;
         let reason = if node.has_moved() {
             "this node's address has changed"
         } else if node.has_lost_agent()
@@ -280,8 +280,7 @@ fn next_pause(pause: Duration, since_start: Duration) -> Option<Duration> {
     Some(if worked < PAUSE_MAX { (pause * 2).min(PAUSE_MAX) } else { PAUSE_MIN })
 }
 
-/// Takes up the membership, trying again for as long as that fails: an address may be missing for a
-/// moment after the machine has started, a disk may be full until someone makes room.
+/// Resumes the node, retrying until it succeeds: its address may be missing just after boot, or its disk may be full.
 async fn resume(node: Node) {
     let mut pause = PAUSE_MIN;
     loop {

@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 /// How long a container may take to end after its stop signal, if nothing else is asked for.
 pub const STOP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-/// What the kernel can be told of when to end a process for want of memory (proc_pid_oom_score_adj(5)).
+/// The valid range of an OOM score adjustment (proc_pid_oom_score_adj(5)).
 pub const OOM_SCORES: RangeInclusive<i32> = -1000..=1000;
 
 /// What runs in a task's container. Everything not given here comes from the image.

@@ -3,7 +3,7 @@
 //! Outside a cluster the *standalone agent* runs without sessions. It starts at the first RPC that needs it, or with the
 //! daemon if there is a task store. Entering or leaving a cluster replaces the agent; containers keep running.
 
-use super::{LOOK, Node, NodeError, Standing, agent::Agent};
+use super::{Node, NodeError, POLL_INTERVAL, Standing, agent::Agent};
 use crate::identity::IdentityError;
 use proto::{error_chain::full_chain, model::NodeId};
 use std::{
@@ -23,7 +23,7 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The state that outlives each agent of a daemon.
 pub(super) struct Engine {
     /// Held while the standalone agent starts or stops, and while the node enters or leaves a cluster. Taken after the
-    /// node's turn.
+    /// node's membership lock.
     pub switch: tokio::sync::Mutex<()>,
     /// Whether an agent has run in this process.
     pub has_run: AtomicBool,
@@ -171,7 +171,7 @@ impl Node {
             if Instant::now() >= deadline {
                 return Err(changing());
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

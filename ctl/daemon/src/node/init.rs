@@ -45,7 +45,7 @@ impl Node {
         if request.force_new_cluster {
             return self.refound(request).await;
         }
-        let _turn = self.turn.lock().await;
+        let _guard = self.membership_lock.lock().await;
         self.check_outside()?;
         let mut problems = Problems::default();
         let mut spec = match request.spec.map(ClusterSpec::try_from) {

@@ -24,7 +24,7 @@ use worker::check_encryption;
 impl Node {
     /// Joins this node to a cluster, as what the token says.
     pub async fn join(&self, request: SwarmJoinRequest) -> Result<Membership, NodeError> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.membership_lock.lock().await;
         self.check_outside()?;
         let mut problems = Problems::default();
         problems.take("--token", request.token.parse::<JoinToken>());

@@ -16,7 +16,7 @@ impl Node {
     /// Takes this node out of its cluster: removes its service tasks and all cluster state. Standalone containers keep
     /// running, unless `force` is set and the task store is locked or damaged.
     pub async fn leave(&self, force: bool) -> Result<(), NodeError> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.membership_lock.lock().await;
         let _switch = self.engine.switch.lock().await;
         let managers = self.active().as_ref().map(|active| active.parts.managers.clone());
         let Some(managers) = managers else { return self.leave_unresumed(force).await };
@@ -29,9 +29,9 @@ impl Node {
             }
             warn!(reason = status.message(), "cannot notify the managers; leaving anyway");
         }
-        // Only a daemon that stops ends a node's work without waiting for its turn.
-        let Active { parts, manager, follower } = self.active().take().ok_or(NodeError::Stopping)?;
-        follower.end().await;
+        // Only a daemon that stops ends a node's work without waiting for its membership lock.
+        let Active { parts, manager, reconciler } = self.active().take().ok_or(NodeError::Stopping)?;
+        reconciler.stop().await;
         self.build_cache.stop().await;
         parts.agent.clear().await;
         if let Some(manager) = manager {

@@ -70,13 +70,13 @@ use tokio::{
 use tracing::info;
 use worker::BuiltinConnections;
 
-/// How long the daemon, when it stops, waits for a change of the node's membership to end.
-const TURN_TIME_MAX: Duration = Duration::from_secs(5);
+/// Time allowed at shutdown for a membership change to finish.
+const MEMBERSHIP_LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a call waits for a node that takes up its place.
-const SETTLED: Duration = Duration::from_secs(5);
-/// How often it is looked at meanwhile.
-const LOOK: Duration = Duration::from_millis(20);
+/// Time that a request waits for a node that is joining, leaving or resuming.
+const TRANSITION_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval between checks during that wait.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A node. Clones share it.
 #[derive(Clone)]
@@ -96,13 +96,13 @@ pub struct Node {
     identity: IdentityStore,
     engine_id_file: EngineIdFile,
     engine: Arc<Engine>,
-    /// Has the key that the node's files are encrypted with.
+    /// Holds the key that encrypts the node's files.
     vault: Vault,
-    /// Held while the node comes into a cluster, leaves it or changes its role, so that these never mix.
-    turn: Arc<Mutex<()>>,
-    /// Locked for moments only, so that people can look at the node while its turn lasts.
+    /// Serializes joining, leaving and role changes.
+    membership_lock: Arc<Mutex<()>>,
+    /// Locked only briefly, so that the node can be inspected during a membership change.
     active: Arc<std::sync::Mutex<Option<Active>>>,
-    /// Why it could not take up its membership, or why its manager has stopped.
+    /// The reason why the node cannot resume, or why its manager has stopped.
     trouble: Arc<std::sync::Mutex<Option<String>>>,
 }
 
@@ -110,11 +110,11 @@ pub struct Node {
 struct Active {
     parts: Parts,
     manager: Option<Arc<Manager>>,
-    /// Follows what the managers want this node to be, and renews its certificate.
-    follower: Follower,
+    /// Applies the role that the managers assign, and renews the node's certificate.
+    reconciler: ReconcilerTask,
 }
 
-/// What of an active node stays the same while its role changes.
+/// The components of an active node that outlive a role change.
 #[derive(Clone)]
 pub(crate) struct Parts {
     pub managers: Managers,
@@ -122,39 +122,39 @@ pub(crate) struct Parts {
     pub agent: Agent,
 }
 
-/// The task that follows the managers. It ends when this is dropped.
-struct Follower(JoinHandle<()>);
+/// The role reconciler's task, which is aborted on drop.
+struct ReconcilerTask(JoinHandle<()>);
 
-impl Follower {
-    /// Ends it, and returns when it does nothing any more.
-    async fn end(mut self) {
+impl ReconcilerTask {
+    /// Aborts the task and waits for it.
+    async fn stop(mut self) {
         self.0.abort();
-        // An error says that it was aborted, which it was to be.
+        // A cancellation error is expected.
         let _ = (&mut self.0).await;
     }
 }
 
-impl Drop for Follower {
+impl Drop for ReconcilerTask {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
-/// How a node stands to its cluster.
+/// The state of a node's cluster membership.
 pub enum Standing {
-    /// It is in none.
+    /// Not in a cluster.
     Outside,
-    /// It is on the way into one or out of one, or has just begun to take up its place.
+    /// Joining, leaving or resuming.
     Changing,
-    /// It is in one, and waits for the key to its own files; which.
+    /// In a cluster, and waiting for the unlock key that the message names.
     Locked(String),
-    /// It is in one, and can't take up its place there; why.
+    /// In a cluster, but unable to rejoin it for the given reason.
     Trouble(String),
-    /// It is in one.
+    /// Active in a cluster.
     Active(Box<Snapshot>),
 }
 
-/// What a person sees of an active node.
+/// A point-in-time view of an active node.
 pub struct Snapshot {
     /// Its membership.
     pub membership: Membership,
@@ -162,9 +162,9 @@ pub struct Snapshot {
     pub manager: Option<Arc<Manager>>,
     /// Its agent.
     pub agent: Agent,
-    /// Why it can't do what it is to do there just now.
+    /// The error that currently keeps it from performing its role.
     pub trouble: Option<String>,
-    /// Why its manager is not in the managers' group yet.
+    /// The reason why its manager is not a Raft member yet.
     pub left_out: Option<String>,
 }
 
@@ -186,7 +186,7 @@ impl Node {
             services,
             identity,
             vault,
-            turn: Arc::default(),
+            membership_lock: Arc::default(),
             active: Arc::default(),
             trouble: Arc::default(),
         }
@@ -204,12 +204,12 @@ impl Node {
 
     /// Rejoins the cluster that the data directory records. Outside a cluster, recovers the standalone containers.
     pub async fn resume(&self) -> Result<(), NodeError> {
-        let turn = self.turn.lock().await;
-        // Somebody may have brought it into a cluster meanwhile, or out of the one it was in.
+        let guard = self.membership_lock.lock().await;
+        // The node may have joined or left a cluster meanwhile.
         if self.active().is_none()
-            && let Some((kept, material)) = self.recover()?
+            && let Some((stored, material)) = self.recover()?
         {
-            let mut membership = self.readdressed(kept)?;
+            let mut membership = self.readdressed(stored)?;
             if membership.role == Role::Manager
                 && !membership.following.has_outlived_manager
                 && let Some(incarnation) = self.replacement_incarnation(&membership)?
@@ -229,13 +229,13 @@ impl Node {
         }
         self.set_trouble(None);
         // Otherwise a node outside a cluster would be reported as pending while its agent starts.
-        drop(turn);
+        drop(guard);
         let _switch = self.engine.switch.lock().await;
         self.resume_standalone().await;
         Ok(())
     }
 
-    /// Notes why the membership could not be taken up.
+    /// Sets or clears the reason why the node cannot resume.
     pub fn set_trouble(&self, trouble: Option<String>) {
         *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = trouble;
     }
@@ -248,30 +248,30 @@ impl Node {
     pub async fn stop(&self) {
         self.stopping().cancel();
         // The next daemon completes whatever is interrupted.
-        let locks = async { (self.turn.lock().await, self.engine.switch.lock().await) };
-        let _locks = timeout(TURN_TIME_MAX, locks).await;
+        let locks = async { (self.membership_lock.lock().await, self.engine.switch.lock().await) };
+        let _locks = timeout(MEMBERSHIP_LOCK_TIMEOUT, locks).await;
         if !self.config.live_restore
             && let Some(agent) = self.running_engine()
         {
             info!("stopping standalone containers: live restore is off");
             agent.own().stop_all().await;
         }
-        self.end_work().await;
+        self.stop_components().await;
     }
 
-    /// The same for a node that takes up its place anew. A change of its membership is waited for: one that leaves would keep its
-    /// containers otherwise, and come back.
+    /// Stops the agent and manager before the node resumes again. Waits for any membership change: a node whose leave was
+    /// interrupted would keep its containers and rejoin.
     pub(crate) async fn pause(&self) {
-        let _turn = self.turn.lock().await;
+        let _guard = self.membership_lock.lock().await;
         let _switch = self.engine.switch.lock().await;
-        self.end_work().await;
+        self.stop_components().await;
     }
 
-    async fn end_work(&self) {
+    async fn stop_components(&self) {
         self.stop_standalone().await;
         let taken = self.active().take();
-        if let Some(Active { parts, manager, follower }) = taken {
-            follower.end().await;
+        if let Some(Active { parts, manager, reconciler }) = taken {
+            reconciler.stop().await;
             self.build_cache.stop().await;
             parts.agent.stop().await;
             self.distribution.disconnect();
@@ -281,7 +281,7 @@ impl Node {
         }
     }
 
-    /// The node as it is now; `None` if it has no place in a cluster.
+    /// Returns the node's current state; `None` unless it is active in a cluster.
     pub fn snapshot(&self) -> Option<Snapshot> {
         self.active().as_ref().map(|active| Snapshot {
             membership: active.parts.managers.membership(),
@@ -302,7 +302,7 @@ impl Node {
         self.active().as_ref().map(|active| active.parts.credentials.material().cert_pem.clone())
     }
 
-    /// Its manager, if that runs and nothing is wrong: then a call to the cluster needs to know no more of the node.
+    /// Returns the manager if it runs and the node is healthy. A cluster RPC then needs no further check of the node.
     pub fn answering_manager(&self) -> Option<Arc<Manager>> {
         if self.vault.locked().is_some() || self.trouble().is_some() {
             return None;
@@ -312,7 +312,7 @@ impl Node {
         manager.clone().filter(|_| parts.managers.trouble().is_none())
     }
 
-    /// How the node stands to its cluster now.
+    /// Returns the current state of the node's membership.
     pub fn standing(&self) -> Standing {
         if let Some(locked) = self.vault.locked() {
             return Standing::Locked(locked.to_string());
@@ -320,33 +320,33 @@ impl Node {
         match (self.snapshot(), self.trouble()) {
             (Some(snapshot), _) => Standing::Active(Box::new(snapshot)),
             (None, Some(trouble)) => Standing::Trouble(trouble),
-            (None, None) if self.turn.try_lock().is_err() => Standing::Changing,
+            (None, None) if self.membership_lock.try_lock().is_err() => Standing::Changing,
             (None, None) => match self.membership() {
                 Ok(None) => Standing::Outside,
-                // A daemon that has just been started has not taken up yet what it will.
+                // The daemon has just started, and has not resumed yet.
                 Ok(Some(_)) => Standing::Changing,
                 Err(error) => Standing::Trouble(full_chain(&error)),
             },
         }
     }
 
-    /// The same, after waiting a while for a change that is under way.
+    /// Like [`Self::standing`], but first waits a limited time for a change in progress.
     pub async fn settled(&self) -> Standing {
-        let until = Instant::now() + SETTLED;
+        let deadline = Instant::now() + TRANSITION_TIMEOUT;
         loop {
             match self.standing() {
-                Standing::Changing if Instant::now() < until => sleep(LOOK).await,
+                Standing::Changing if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
                 standing => return standing,
             }
         }
     }
 
     fn active(&self) -> MutexGuard<'_, Option<Active>> {
-        // It is replaced whole, so a panic elsewhere can't have left it half changed.
+        // The value is replaced as a whole, so a panic cannot leave it inconsistent.
         self.active.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the node is in no cluster, so that it may enter one: nothing of another one is overwritten.
+    /// Fails if the node is in a cluster, whose state an init or join would overwrite.
     fn check_outside(&self) -> Result<(), NodeError> {
         if self.active().is_some() {
             return Err(NodeError::Active);
@@ -390,7 +390,7 @@ impl Node {
         }
     }
 
-    /// Begins the node's work; if its agent does not start, its manager is stopped as well.
+    /// Starts the agent and marks the node active. Stops the manager if the agent fails to start.
     async fn activate(
         &self,
         membership: Membership,
@@ -434,12 +434,12 @@ impl Node {
             keep_number(&parts.managers, manager);
         }
         let mut active = self.active();
-        let follower = Follower(tokio::spawn(role_reconciler::run(self.clone(), parts.clone())));
-        *active = Some(Active { parts, manager, follower });
+        let reconciler = ReconcilerTask(tokio::spawn(role_reconciler::run(self.clone(), parts.clone())));
+        *active = Some(Active { parts, manager, reconciler });
     }
 }
 
-/// The value, if nothing was wrong with the request; without a value something was.
+/// Returns the value if validation found no problems. A missing value implies a problem.
 fn finish<T>(value: Option<T>, problems: Problems) -> Result<T, Problems> {
     match value {
         Some(value) => problems.finish(value),

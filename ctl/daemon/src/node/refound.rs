@@ -64,7 +64,7 @@ impl Node {
     /// Goes on with what this manager has of its cluster, without the other managers. Its agent and containers notice nothing.
     pub async fn refound(&self, request: InitRequest) -> Result<Initialized, NodeError> {
         request.spec.as_ref().map_or(Ok(()), check_kept_settings)?;
-        let _turn = self.turn.lock().await;
+        let _guard = self.membership_lock.lock().await;
         let active = self.active().as_ref().map(|active| (active.parts.clone(), active.manager.clone()));
         let Some((parts, manager)) = active else {
             self.check_outside()?;
@@ -119,7 +119,7 @@ impl Node {
         file: Box<dyn Read + Send>,
         options: RestoreOptions,
     ) -> Result<Initialized, NodeError> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.membership_lock.lock().await;
         self.check_outside()?;
         let (key, membership) = self.read_restore_options(&options)?;
         let opened = tokio::task::spawn_blocking(move || backup::read_state(file, &key)).await;
@@ -133,7 +133,7 @@ impl Node {
         &self,
         request: RestoreFromBucketRequest,
     ) -> Result<(Initialized, Timestamp, Vec<String>), NodeError> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.membership_lock.lock().await;
         self.check_outside()?;
         let RestoreFromBucketRequest { options, target, nodes_lost, hold } = request;
         let (key, membership) = self.read_restore_options(&options.unwrap_or_default())?;
@@ -173,7 +173,7 @@ impl Node {
         Ok((key, new_membership(addresses, given)))
     }
 
-    /// Starts a cluster from a state, unless one of the state's managers is running. The caller holds the turn.
+    /// Starts a cluster from a state, unless one of the state's managers is running. The caller holds the membership lock.
     async fn restore_state(
         &self,
         header: &Header,

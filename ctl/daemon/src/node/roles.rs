@@ -53,7 +53,7 @@ impl Node {
     /// Makes this node a manager, because people promoted it. Its certificate says so already. The group
     /// knows nothing of it before [`Node::join_group`].
     pub(crate) async fn promote(&self, parts: &Parts) -> Result<(), NodeError> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.membership_lock.lock().await;
         let before = parts.managers.membership();
         if before.role == Role::Manager {
             return Ok(());
@@ -90,7 +90,7 @@ impl Node {
     /// Prepares this node to become a manager anew, with an empty log and so under another number. Its certificate is void, too,
     /// if it was made before the node was demoted.
     async fn give_log_up(&self, parts: &Parts) -> Result<(), NodeError> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.membership_lock.lock().await;
         let other = parts.managers.dial_other().map_err(|error| NodeError::Needed(error.to_string()))?;
         let (_, material) = enrol::renew(other, &parts.credentials).await?;
         self.renewed(parts, material)?;
@@ -102,7 +102,7 @@ impl Node {
 
     /// The manager, which is started if it does not run or has stopped by itself. People are told why until it does its work again.
     pub(crate) async fn running_manager(&self, parts: &Parts) -> Result<Arc<Manager>, NodeError> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.membership_lock.lock().await;
         let running = self.start_again(parts).await;
         match &running {
             Ok(_) => {}
@@ -148,7 +148,7 @@ impl Node {
 
     /// Makes this node a worker, because people demoted it and the group has let it go.
     pub(crate) async fn demote(&self, parts: &Parts) -> Result<(), NodeError> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.membership_lock.lock().await;
         if let Some(manager) = self.manager() {
             manager.bequeath(parts.managers.membership().following.generation).await;
         }

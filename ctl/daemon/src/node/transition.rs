@@ -23,7 +23,7 @@ pub(super) enum IfUnreadable {
 
 impl Node {
     /// Runs the steps that make this node a member, with the standalone agent stopped. If they fail, they must have stopped
-    /// their manager and agent; the node then returns to where it was. The caller holds the turn.
+    /// their manager and agent; the node then returns to where it was. The caller holds the membership lock.
     pub(super) async fn enter<T>(
         &self,
         steps: impl Future<Output = Result<T, NodeError>>,
@@ -49,7 +49,7 @@ impl Node {
     }
 
     /// Removes the cluster's containers and then all of its state, and starts the standalone agent if it has work. No agent
-    /// may run. The caller holds the turn and the switch.
+    /// may run. The caller holds the membership lock and the switch.
     pub(super) async fn exit(&self, if_unreadable: IfUnreadable) -> Result<(), NodeError> {
         let cleared = self.clear_tasks(if_unreadable).await;
         cleared.inspect_err(|error| self.set_trouble(Some(full_chain(error))))?;
