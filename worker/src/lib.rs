@@ -21,9 +21,9 @@
 //! | `standalone` | containers that belong to no service, and those of plugins |
 //! | `executor` | the steps of each task, and its devices, secrets and files |
 //! | `proxies` | the control and registry sockets of the edge proxies, and their request metrics |
-//! | `data_path` | the stored data path and WireGuard key |
 //! | `network` | cluster networks, DNS servers, published ports |
 //! | `storage` | volumes, volume plugins, disk pressure |
+//! | `data_path` | the stored data path and WireGuard key |
 //! | `log_archive` | rotated log files and the logs of removed tasks |
 //! | [`ledger`] | the task store, which survives a restart; `recover` matches it with the running containers |
 //! | `events` | the log of the node's recent events |
