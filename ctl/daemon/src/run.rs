@@ -44,10 +44,10 @@ use tracing::{error, info, warn};
 use worker::BuiltinConnections;
 use worker_images::{ImageStore, StoreError};
 
-/// Before the membership is taken up again after a failure; doubled with each failure in a row.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// The longest pause.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The first delay of the backoff after a failed rejoin or a failed agent.
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+/// The longest delay of that backoff.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// Interval between checks for a changed address or a failed agent.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -249,15 +249,15 @@ fn tcp_addresses<'a>(
 /// Resumes the node, and restarts it whenever its address has changed or its agent has failed.
 async fn supervise(node: Node) {
     resume(node.clone()).await;
-    let (mut resumed, mut pause) = (Instant::now(), PAUSE_MIN);
+    let (mut resumed, mut delay) = (Instant::now(), RETRY_DELAY_MIN);
     loop {
         nap(CHECK_INTERVAL).await;
         let reason = if node.has_moved() {
             "this node's address has changed"
         } else if node.has_lost_agent()
-            && let Some(next) = next_pause(pause, resumed.elapsed())
+            && let Some(next) = next_delay(delay, resumed.elapsed())
         {
-            pause = next;
+            delay = next;
             "this node's agent has failed"
         } else {
             continue;
@@ -273,16 +273,20 @@ async fn supervise(node: Node) {
     }
 }
 
-/// How long the next agent is left alone if it fails as well; `None` as long as the one that has failed still is. That doubles
-/// until one has worked for a while.
-fn next_pause(pause: Duration, since_start: Duration) -> Option<Duration> {
-    let worked = since_start.checked_sub(pause)?;
-    Some(if worked < PAUSE_MAX { (pause * 2).min(PAUSE_MAX) } else { PAUSE_MIN })
+/// Returns the restart delay of the next agent, or `None` until the `delay` of the failed one has passed. An agent that ran for
+/// long resets the backoff.
+fn next_delay(delay: Duration, since_start: Duration) -> Option<Duration> {
+    let uptime = since_start.checked_sub(delay)?;
+    Some(if uptime < RETRY_DELAY_MAX {
+        proto::backoff::delay(delay, RETRY_DELAY_MAX, 1)
+    } else {
+        RETRY_DELAY_MIN
+    })
 }
 
 /// Resumes the node, retrying until it succeeds: its address may be missing just after boot, or its disk may be full.
 async fn resume(node: Node) {
-    let mut pause = PAUSE_MIN;
+    let mut backoff = proto::backoff::Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
     loop {
         match node.resume().await {
             Ok(()) => return,
@@ -301,8 +305,7 @@ async fn resume(node: Node) {
                 node.set_trouble(Some(reason));
             }
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        tokio::time::sleep(backoff.next_delay()).await;
         warn!("retrying cluster rejoin");
     }
 }
@@ -313,13 +316,13 @@ mod tests {
 
     #[test]
     fn an_agent_that_fails_at_each_start_is_started_ever_later_until_one_works_for_a_while() {
-        let (mut pause, mut pauses) = (PAUSE_MIN, Vec::new());
+        let (mut delay, mut delays) = (RETRY_DELAY_MIN, Vec::new());
         for _ in 0..7 {
-            assert_eq!(next_pause(pause, pause / 2), None);
-            pauses.push(pause.as_secs());
-            pause = next_pause(pause, pause).unwrap();
+            assert_eq!(next_delay(delay, delay / 2), None);
+            delays.push(delay.as_secs());
+            delay = next_delay(delay, delay).unwrap();
         }
-        assert_eq!(pauses, [1, 2, 4, 8, 16, 30, 30]);
-        assert_eq!(next_pause(pause, pause + PAUSE_MAX), Some(PAUSE_MIN));
+        assert_eq!(delays, [1, 2, 4, 8, 16, 30, 30]);
+        assert_eq!(next_delay(delay, delay + RETRY_DELAY_MAX), Some(RETRY_DELAY_MIN));
     }
 }

@@ -14,9 +14,9 @@ use std::{
 
 /// How long after a change the copy starts, so that the changes of one deployment share it.
 const CHANGE_DELAY: Duration = Duration::from_secs(10);
-/// Doubles with each failure, up to `RETRY_DOUBLINGS_MAX` times.
+/// Doubles with each failure, up to `RETRY_DELAY_MAX`.
 const RETRY_DELAY: Duration = Duration::from_secs(15);
-const RETRY_DOUBLINGS_MAX: u32 = 6;
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(960);
 const DAYS_KEPT: usize = 7;
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
@@ -56,8 +56,8 @@ impl Schedule {
         if has_succeeded {
             self.failures = 0;
         } else {
-            self.due_at = Some(now + RETRY_DELAY * 2_u32.pow(self.failures));
-            self.failures = (self.failures + 1).min(RETRY_DOUBLINGS_MAX);
+            self.due_at = Some(now + proto::backoff::delay(RETRY_DELAY, RETRY_DELAY_MAX, self.failures));
+            self.failures = self.failures.saturating_add(1);
         }
     }
 }

@@ -103,7 +103,7 @@ fn snapshot_due(
     };
     // Retrying in mode `stop` would interrupt the service outside its schedule.
     let retries = set.and_then(|set| set.failures.checked_sub(1)).filter(|_| policy.mode != BackupMode::Stop);
-    let retry = retries.map(|retries| last + RETRY_DELAY.saturating_mul(2u32.saturating_pow(retries)));
+    let retry = retries.map(|retries| last + proto::backoff::delay(RETRY_DELAY, Duration::MAX, retries));
     policy.next(last).into_iter().chain(retry).min()
 }
 

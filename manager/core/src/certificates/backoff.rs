@@ -82,8 +82,8 @@ impl Failure {
     ) -> Self {
         let before = before.filter(|before| before.settings == settings);
         let (count, rejections) = before.map_or((0, 0), |before| (before.count, before.rejections));
-        let doublings = count.saturating_sub(rejections).min(16);
-        let transient = Duration::from_secs(1_u64 << doublings).min(TRANSIENT_DELAY_MAX);
+        let retries = count.saturating_sub(rejections);
+        let transient = proto::backoff::delay(Duration::from_secs(1), TRANSIENT_DELAY_MAX, retries);
         let (delay, is_rejection) = match cause.kind {
             FailureKind::Transient => (transient, false),
             FailureKind::RateLimited if cause.retry_after.is_some() => (transient, false),

@@ -18,8 +18,6 @@ use std::{
 const AT_ONCE: usize = 4;
 /// The longest wait after a registry failed again and again, unless a service's own interval is longer.
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
-/// The first pause is doubled this often at most.
-const DOUBLED_MAX: u32 = 12;
 
 /// What is to be asked of a registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -109,8 +107,8 @@ impl Rounds {
             }
             Err(reason) => {
                 image.failures += 1;
-                let doubled = interval.saturating_mul(1 << image.failures.min(DOUBLED_MAX));
-                image.due = now + part(doubled.min(PAUSE_MAX.max(interval)), 0.5, 1.0, random);
+                let delay = proto::backoff::delay(interval, PAUSE_MAX.max(interval), image.failures);
+                image.due = now + part(delay, 0.5, 1.0, random);
                 (Said::Failed { reason, times: image.failures }, None)
             }
         };

@@ -91,8 +91,7 @@ pub(crate) fn ran_for(task: &Task) -> Option<Duration> {
 /// The wait before a replacement starts, after so many failures in a row before the present one.
 pub fn delay_after(delay: Duration, failures: u32) -> Duration {
     let base = if failures == 0 { delay } else { delay.max(DELAY_MIN) };
-    let doubled = 2u32.checked_pow(failures).and_then(|factor| base.checked_mul(factor));
-    doubled.unwrap_or(Duration::MAX).min(delay.max(RESTART_DELAY_MAX))
+    proto::backoff::delay(base, delay.max(RESTART_DELAY_MAX), failures)
 }
 
 #[cfg(test)]
