@@ -1,6 +1,8 @@
 //! Checks that every end-to-end test audits its cluster for leftovers, that the tests listed in
 //! `docs/design/testing.md` exist, and that the client-only build has only portable dependencies.
 
+#[path = "audits/build_time.rs"]
+mod build_time;
 #[path = "audits/layers.rs"]
 mod layers;
 #[path = "audits/wording.rs"]
@@ -89,8 +91,18 @@ fn every_known_failure_of_docker_swarm_has_the_test_that_is_promised() -> Result
 
 #[test]
 fn the_client_only_build_depends_on_no_linux_only_crate() -> Result<()> {
-    const PORTABLE_MEMBERS: [&str; 9] =
-        ["build-client", "build-core", "compose", "ctl", "docker-core", "health", "pki", "proto", "web"];
+    const PORTABLE_MEMBERS: [&str; 10] = [
+        "build-client",
+        "build-core",
+        "compose",
+        "ctl",
+        "docker-core",
+        "health",
+        "pki",
+        "proto",
+        "proto-macros",
+        "web",
+    ];
     const NODE_ONLY: [&str; 7] =
         ["cgroups", "gotatun", "jemalloc", "libcontainer", "netlink", "procfs", "seccomp"];
     let output = std::process::Command::new(env!("CARGO"))
