@@ -8,8 +8,11 @@ use crate::{
 };
 use instant_acme::{Account, Error, ExternalAccountKey, NewAccount};
 use manager_core::{
-    certificates::{AcmeAccount, AcmeSettings, Failure, FailureKind},
-    state::{Change, Transaction},
+    certificates::{AcmeSettings, FailureKind},
+    state::{
+        Change, Transaction,
+        records::certificates::{AcmeAccount, Failure},
+    },
 };
 use proto::model::Content;
 use rustls::pki_types::PrivatePkcs8KeyDer;

@@ -1,9 +1,11 @@
 //! Validates a certificate chain and its key, and reads the leaf's public facts.
 
-use manager_core::certificates::{
-    Leaf,
-    pem::{self, PemError},
-    printable,
+use manager_core::{
+    certificates::{
+        pem::{self, PemError},
+        printable,
+    },
+    state::records::certificates::Leaf,
 };
 use proto::model::{HostPattern, Timestamp};
 use rustls::{

@@ -5,7 +5,10 @@ use crate::{
     job::{Context, Record, Stop},
     leader::CommitError,
 };
-use manager_core::certificates::{Failure, FailureCause, FailureKind, HostCertificate, TxtRecord};
+use manager_core::{
+    certificates::{FailureCause, FailureKind},
+    state::records::certificates::{Failure, HostCertificate, TxtRecord},
+};
 use proto::{
     backoff::Backoff,
     model::{ClusterDns, HostPattern},

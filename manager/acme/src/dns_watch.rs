@@ -2,7 +2,7 @@
 
 use crate::leader::Leader;
 use futures::{StreamExt, stream};
-use manager_core::{certificates::HostCertificate, state::State};
+use manager_core::state::{State, records::certificates::HostCertificate};
 use proto::model::HostPattern;
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,7 +1,7 @@
 //! The internal CA, which certifies private names. All keys are ECDSA P-256.
 
 use crate::chain::{ChainError, check_certificate};
-use manager_core::certificates::{self, InternalCa, Issued};
+use manager_core::state::records::certificates::{self, InternalCa, Issued};
 use proto::model::{ClusterId, Content, HostPattern, Timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,

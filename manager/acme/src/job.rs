@@ -7,8 +7,8 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use manager_core::{
-    certificates::{AcmeSettings, FailureCause, FailureKind, HostCertificate, Job},
-    state::State,
+    certificates::{AcmeSettings, FailureCause, FailureKind, Job},
+    state::{State, records::certificates::HostCertificate},
 };
 use std::sync::Arc;
 use tokio::{sync::Mutex, time::sleep};

@@ -16,7 +16,10 @@ use http::StatusCode;
 use instant_acme::{
     AuthorizationStatus, ChallengeStatus, ChallengeType, Error, Identifier, NewOrder, Order, OrderStatus,
 };
-use manager_core::certificates::{self, FailureCause, FailureKind, HostCertificate, Issued, pem};
+use manager_core::{
+    certificates::{self, FailureCause, FailureKind, pem},
+    state::records::certificates::{HostCertificate, Issued},
+};
 use proto::{
     backoff::Backoff,
     model::{Challenge, ChallengeKind, Content, HostPattern},
@@ -167,7 +170,7 @@ impl Attempt<'_> {
     async fn create(&mut self) -> Result<(Order, Content), Stop> {
         let key = Content::checked(KeyPair::generate().map_err(key_failure)?.serialize_pem().into_bytes());
         let order = self.new_order().await?;
-        let stored = certificates::Order {
+        let stored = manager_core::state::records::certificates::Order {
             directory: self.session.stored.directory.clone(),
             account: self.session.stored.url.clone(),
             url: order.url().to_owned(),

@@ -6,7 +6,10 @@ use crate::{
     leader::CommitError,
 };
 use instant_acme::{CertificateIdentifier, Error};
-use manager_core::certificates::{HostCertificate, RenewalInfo, printable};
+use manager_core::{
+    certificates::{RenewalInfo, printable},
+    state::records::certificates::HostCertificate,
+};
 use proto::model::Timestamp;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use tracing::warn;

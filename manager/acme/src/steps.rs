@@ -2,8 +2,11 @@
 
 use crate::{chain::check_certificate, internal_ca};
 use manager_core::{
-    certificates::{FailureCause, FailureKind, HostCertificate, Imported, Secrets, Step},
-    state::{Change, State, Transaction},
+    certificates::{FailureCause, FailureKind, Step},
+    state::{
+        Change, State, Transaction,
+        records::certificates::{HostCertificate, Imported, Secrets},
+    },
 };
 use proto::{
     error_chain::Chain,

@@ -5,12 +5,14 @@
 //! simulation call. `now` and new ids are arguments. That is what lets whole clusters run in one
 //! thread from one seed.
 //!
+//! The modules form layers, with [`reconcile`] at the top and [`state`] at the bottom; `docs/design/architecture.md` has the order.
+//!
 //! | Module | Decides |
 //! | --- | --- |
 //! | [`requests`] | whether an API request is valid, and the transaction that it becomes |
 //! | [`authz`] | what a user may read and change |
 //! | [`liveness`] | which nodes are ready, down or lost |
-//! | [`orchestrator`] | which tasks exist; restarts, evictions, taints, disruption budgets, volume bindings |
+//! | [`orchestrator`] | which tasks exist; restarts and evictions |
 //! | [`updater`] | rolling updates and rollbacks |
 //! | [`allocator`], [`ipam`] | the addresses and other resources that services and tasks get |
 //! | [`scheduler`] | which node a task goes to, or why to none |
@@ -25,17 +27,21 @@
 //! | [`builds`] | who may build, and on which node |
 //! | [`releases`] | the order of a deployment's updates, its outcome, and its rollback |
 //! | [`stacks`] | the start order within a stack, and what is removed with it |
-//! | [`payloads`] | which versions of secrets and configs are in use |
+//! | [`payloads`] | which versions of secrets and configs are dropped |
 //! | [`networks`] | each node's view of its networks, and published ports |
-//! | [`routes`] | who holds which host, the edge service, and the proxies' configuration |
+//! | [`routes`] | the edge service, and the proxies' configuration |
 //! | [`certificates`] | which certificates are ordered, renewed and served |
 //! | [`encryption`] | keys, stages and key rotation of the encrypted data path |
 //! | [`reaper`] | which finished tasks and services are deleted |
 //! | [`dispatch`] | the assignments and network updates that each node is sent |
 //! | [`cluster`] | membership, elections, certificates, backups, feature levels |
+//! | [`replacement`] | which worker replaces a lost manager |
+//! | [`node_removal`] | what is removed with a node |
 //! | [`events`] | the events between two states |
 //! | [`log_positions`] | where an interrupted log stream resumes |
 //! | [`log_search`] | the inputs and the merge of a log search |
+//! | [`queries`] | slots, placement filters, disruption budgets, ownership and lookups, for all rules |
+//! | `scope` | which services and networks a pass examines |
 //! | `moment` | how long to wait from a timestamp that a fast clock wrote |
 
 pub mod alerts;
@@ -60,15 +66,19 @@ pub mod log_positions;
 pub mod log_search;
 mod moment;
 pub mod networks;
+pub mod node_removal;
 pub mod orchestrator;
 pub mod payloads;
+pub mod queries;
 pub mod reaper;
 pub mod rebalancer;
 pub mod reconcile;
 pub mod releases;
+pub mod replacement;
 pub mod requests;
 pub mod routes;
 pub mod scheduler;
+pub mod scope;
 pub mod stacks;
 pub mod state;
 #[cfg(any(test, feature = "testing"))]

@@ -22,19 +22,15 @@
 
 use crate::{
     Decision,
-    cluster::force_new_cluster::CALL_TIME_MAX,
     moment::Moment,
+    queries::contacts::{Contact, Liveness},
     state::{Change, Expect, ObjectId, State},
 };
 use proto::model::{
     AttachedContainer, Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Task, TaskId, TaskState,
     TaskStatus, Timestamp,
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// How long beyond a heartbeat period a node whose connection broke may take to call again.
 pub const RECONNECT: Duration = Duration::from_millis(500);
@@ -48,58 +44,12 @@ pub const PLANNED_RESTART: Duration = Duration::from_secs(60);
 /// How long a node may be down before its tasks count as lost for good.
 pub const ORPHANED_AFTER: Duration = Duration::from_secs(24 * 3600);
 
-/// What the leader knows of the nodes beside the state. It is not replicated: it begins empty with
-/// each leader.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Liveness {
-    /// Since when this manager has been the leader.
-    pub leader_since: Timestamp,
-    /// What it heard of each node; nothing of those that are not named. Passes share it as long as there is no news.
-    pub contacts: Arc<BTreeMap<NodeId, Contact>>,
-    /// The managers that answer in the consensus group, this one among them.
-    pub managers: BTreeSet<NodeId>,
-    /// The managers that have not answered for [`LATE`]. Nothing that they pass on arrives either.
-    pub late: BTreeSet<NodeId>,
-    /// By how many milliseconds the machine's clock is ahead of the leader's own, which nobody sets.
-    pub wall_ahead_ms: i64,
-}
-
-/// What the leader heard of one node.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Contact {
-    /// The last sign of life, which a connection that breaks is as well.
-    pub last_heard: Option<Timestamp>,
-    /// Whether it has a session now.
-    pub connected: bool,
-    /// Whether it said that it restarts, and has not registered since.
-    pub goodbye: bool,
-    /// How often its agent was told to be heard, if it has been since: people may have shortened the period meanwhile.
-    pub period: Duration,
-    /// The manager that passes its session on, if that is not the leader.
-    pub via: Option<NodeId>,
-}
-
-impl Liveness {
-    /// What the machine's clock shows at a time: jobs on a schedule go by it.
-    pub fn wall(&self, now: Timestamp) -> Timestamp {
-        Timestamp(now.0.saturating_add(self.wall_ahead_ms))
-    }
-
-    /// Whether a node has a session now.
-    pub fn is_connected(&self, node: NodeId) -> bool {
-        self.contacts.get(&node).is_some_and(|contact| contact.connected)
-    }
-
-    /// Until when a new leader waits for ready nodes that have not called; `None` if all have, or that is over.
-    pub fn gathers_until(&self, state: &State, now: Timestamp) -> Option<Timestamp> {
-        let until = self.leader_since + state.cluster()?.spec.heartbeat_period;
-        let mut ready = state.nodes().filter(|node| node.status.state == NodeState::Ready);
-        (until > now && ready.any(|node| !self.contacts.contains_key(&node.id))).then_some(until)
-    }
-}
-
 /// The shortest grace: a leader that is cut off from the others takes some seconds to send its nodes to them.
 const GRACE_MIN: Duration = Duration::from_secs(10);
+
+/// How long nodes have to find the one manager before they count as down. A node that knows five managers, of which only the
+/// last is there, tries that one after 52 s.
+pub const CALL_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// How long after its election a leader waits for nodes it has not heard from.
 pub fn grace(heartbeat_period: Duration) -> Duration {

@@ -3,7 +3,7 @@
 //! The leader writes times by its own clock. If that was ahead, and was set right or another manager leads now, they lie in the
 //! future, and whatever counts from them would take as much longer.
 
-use crate::liveness::Liveness;
+use crate::queries::contacts::Liveness;
 use proto::model::Timestamp;
 use std::time::Duration;
 

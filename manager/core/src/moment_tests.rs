@@ -2,12 +2,9 @@
 
 use super::*;
 use crate::{
-    cluster::{
-        backups,
-        force_new_cluster::CALL_TIME_MAX,
-        replacement::{ELIGIBLE, MANAGER_LABEL},
-    },
-    liveness::ORPHANED_AFTER,
+    cluster::{backups, membership::MANAGER_LABEL},
+    liveness::{CALL_TIME_MAX, ORPHANED_AFTER},
+    replacement::ELIGIBLE,
     testing::{MISSING_IMAGE, ServiceBuilder, TestHarness, node, service},
 };
 use proto::model::{

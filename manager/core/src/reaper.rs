@@ -13,9 +13,12 @@
 use crate::{
     Decision,
     decision::unchanged,
-    orchestrator::slots::{self, SlotTasks, Slots},
-    reconcile::Scope,
-    state::{Change, State},
+    queries::slots::{self, SlotTasks, Slots},
+    scope::Scope,
+    state::{
+        Change, State,
+        derived::tasks::{holds_node, is_live},
+    },
     updater::preflight,
 };
 use proto::model::{DesiredState, Service, Task, TaskState};
@@ -44,7 +47,7 @@ pub(crate) fn decide(state: &State, scope: &Scope) -> Decision {
 
 /// Whether nothing of the task can be on a node.
 fn is_gone(state: &State, task: &Task) -> bool {
-    !slots::holds_node(task) || task.node.is_none_or(|node| state.node(node).is_none())
+    !holds_node(task) || task.node.is_none_or(|node| state.node(node).is_none())
 }
 
 fn forget(task: &Task) -> [Change; 1] {
@@ -71,7 +74,7 @@ fn remove(state: &State, service: &Service, slots: &Slots<'_>, decision: &mut De
 
 fn forget_removed(state: &State, slot: &SlotTasks<'_>, decision: &mut Decision) {
     let never_placed = |task: &Task| {
-        !slots::is_live(task) && task.status.state < TaskState::Assigned && !task.is_active_preflight()
+        !is_live(task) && task.status.state < TaskState::Assigned && !task.is_active_preflight()
     };
     let is_over =
         |task: &&&Task| (task.desired == DesiredState::Remove && is_gone(state, task)) || never_placed(task);

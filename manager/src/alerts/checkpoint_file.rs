@@ -1,8 +1,8 @@
 //! Persists the quorum alert. A disk fault can be why quorum is lost, so no message waits for a write.
 
 use manager_core::{
-    alerts::{AlertChange, checkpoint},
-    state::State,
+    alerts::checkpoint,
+    state::{State, records::alerts::AlertChange},
 };
 use std::{
     fs, io,

@@ -97,10 +97,7 @@ mod tests {
         },
         store::LocalState,
     };
-    use manager_core::{
-        alerts::{AlertChange, list},
-        testing::TestHarness,
-    };
+    use manager_core::{alerts::list, state::records::alerts::AlertChange, testing::TestHarness};
     use proto::{model::alert::Notification, wire::AlertChannel};
     use std::time::Duration;
 

@@ -8,8 +8,8 @@ use super::{
 };
 use crate::clock::Clock;
 use manager_core::{
-    alerts::{AlertChange, Timing, Tracker, quorum_incident},
-    state::State,
+    alerts::{Timing, Tracker, quorum_incident},
+    state::{State, records::alerts::AlertChange},
 };
 
 /// Lasts from the loss of quorum until the recovery is delivered.

@@ -2,8 +2,8 @@
 
 use crate::consensus::store::{ProposeError, Store};
 use manager_core::{
-    alerts::{AlertChange, transaction},
-    state::{Refusal, State},
+    alerts::transaction,
+    state::{Refusal, State, records::alerts::AlertChange},
 };
 use tokio::sync::watch;
 

@@ -10,8 +10,8 @@ use crate::{
     rpc::status::{author_of, of_propose},
 };
 use manager_core::{
-    alerts::{self, AlertChange, AlertError},
-    state::{Refusal, State},
+    alerts::{self, AlertError},
+    state::{Refusal, State, records::alerts::AlertChange},
 };
 use proto::{
     model::alert::ChannelSpec,

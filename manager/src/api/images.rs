@@ -9,12 +9,17 @@ use crate::{
 };
 use manager_core::{
     images::{
-        CatalogChange, CatalogError, ImageName, Target,
         access::{self, AccessDenied},
         listing::{self, ListedImage},
         replication,
     },
-    state::{Refusal, State},
+    state::{
+        Refusal, State,
+        records::{
+            catalog::{ImageName, Target},
+            catalog_change::{CatalogChange, CatalogError},
+        },
+    },
 };
 use proto::{
     convert::check_image_reference,

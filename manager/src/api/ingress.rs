@@ -11,8 +11,8 @@ use crate::{
     rpc::status::{author_of, of_certificate, of_problems, of_propose},
 };
 use manager_core::{
-    authz,
     certificates::{self, CertificateError},
+    queries::ownership::is_own_host,
     requests::dns_zone::{self, ZoneError},
     routes,
     state::{Change, Refusal, State, Transaction},
@@ -211,5 +211,5 @@ fn of_zone(error: ZoneError) -> Status {
 }
 
 fn may_see(author: &Author, state: &State, host: &HostPattern) -> bool {
-    author.person.as_ref().is_none_or(|user| authz::is_own_host(user, state, host))
+    author.person.as_ref().is_none_or(|user| is_own_host(user, state, host))
 }

@@ -1,14 +1,15 @@
 //! Access checks that the volume RPCs share. A user of `None` is root.
 
-use manager_core::{authz, state::State, volumes::is_host_path};
+use manager_core::{
+    queries::ownership::is_own_volume,
+    state::{State, derived::claims::is_host_path},
+};
 use proto::model::{Name, User};
 use tonic::Status;
 
 /// Returns whether a user may see and manage a volume. Host paths are outside all stacks.
 pub(super) fn has_access(user: Option<&User>, state: &State, name: &str) -> bool {
-    user.is_none_or(|user| {
-        user.stacks.is_empty() || !is_host_path(name) && authz::is_own_volume(user, state, name)
-    })
+    user.is_none_or(|user| user.stacks.is_empty() || !is_host_path(name) && is_own_volume(user, state, name))
 }
 
 /// Rejects a volume that a user may not manage.

@@ -8,8 +8,11 @@ use crate::{
 };
 use futures::stream::BoxStream;
 use manager_core::{
-    backups::{self, Operation, OperationKind, Planned},
-    state::{Refusal, State, Transaction},
+    backups::{self, Planned},
+    state::{
+        Refusal, State, Transaction,
+        records::backups::{Operation, OperationKind},
+    },
 };
 use proto::{
     model::BackupPolicy,

@@ -6,7 +6,10 @@ use crate::{
     rpc::status::of_find,
 };
 use futures::StreamExt;
-use manager_core::{requests::find, state::State, volumes::Owner};
+use manager_core::{
+    queries::find,
+    state::{State, records::volumes::Owner},
+};
 use proto::{
     model::{Mount, MountKind, NodeId, TaskId, User, UserRole, VolumeOptions},
     wire::{

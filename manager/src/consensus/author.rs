@@ -10,6 +10,7 @@ use crate::{
 };
 use manager_core::{
     authz,
+    queries::ownership::is_own,
     state::{AuditEvent, Change, ObjectId, State, Transaction},
 };
 use proto::model::{Name, NodeId, User};
@@ -49,7 +50,7 @@ impl Author {
 
     /// Whether an object belongs to others.
     pub fn lacks(&self, state: &State, object: ObjectId) -> bool {
-        self.person.as_ref().is_some_and(|person| !authz::is_own(person, state, object))
+        self.person.as_ref().is_some_and(|person| !is_own(person, state, object))
     }
 
     /// Refuses changes that they may not make; the others go on with a word of who makes them.

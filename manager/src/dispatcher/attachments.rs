@@ -6,10 +6,8 @@ use crate::{
     rpc::status::{of_attachment, of_find, of_problems, of_propose},
 };
 use manager_core::{
-    requests::{
-        attachment::{self, Places, Wanted},
-        find,
-    },
+    queries::find,
+    requests::attachment::{self, Places, Wanted},
     state::{Refusal, State},
 };
 use proto::{

@@ -20,8 +20,8 @@ use manager_core::{
         network_acks::Reached,
     },
     encryption::{self, DataPaths},
-    liveness,
     networks::Tables,
+    queries::contacts::Contact,
     routes::EdgeConfig,
     state::{Event, EventKind, ObjectId, State},
 };
@@ -342,8 +342,8 @@ impl Hub {
     }
 
     /// What is known of each node but those that left.
-    pub fn contacts(&self) -> Arc<BTreeMap<NodeId, liveness::Contact>> {
-        let contact = |known: &Known| liveness::Contact {
+    pub fn contacts(&self) -> Arc<BTreeMap<NodeId, Contact>> {
+        let contact = |known: &Known| Contact {
             last_heard: Some(known.last_heard),
             connected: known.session.is_some(),
             goodbye: known.goodbye,

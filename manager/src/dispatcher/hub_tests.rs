@@ -47,7 +47,7 @@ fn a_connection_that_breaks_wakes_the_decisions_and_is_the_last_sign_of_life() {
     assert!(has_changed(&hub) && !has_changed(&hub));
     hub.close(NODE, 1, Timestamp(700));
     assert!(has_changed(&hub));
-    let last = liveness::Contact { last_heard: Some(Timestamp(700)), ..liveness::Contact::default() };
+    let last = Contact { last_heard: Some(Timestamp(700)), ..Contact::default() };
     assert_eq!(hub.contacts()[&NODE], last);
 }
 

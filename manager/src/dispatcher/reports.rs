@@ -1,7 +1,7 @@
 //! What managers write down of a node's reports.
 
 use manager_core::{
-    cluster::features::stores_reasons,
+    queries::features::stores_reasons,
     state::{Change, State},
 };
 use proto::{

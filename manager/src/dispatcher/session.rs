@@ -9,7 +9,7 @@ use super::{
 use manager_core::{
     dispatch::{assignments::SentAssignments, edge_proxies::has_proxy, network_acks::NetworkAcks},
     encryption::{self, DataPathError, SentDataPath},
-    requests::registry_login::login_for,
+    queries::credentials::login_for,
     state::{State, Transaction},
 };
 use proto::{

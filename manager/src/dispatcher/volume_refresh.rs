@@ -2,7 +2,13 @@
 
 use super::{NodeQueries, QUERY_TIMEOUT, QueryError, VolumeSizes};
 use crate::consensus::store::{ProposeError, Store};
-use manager_core::volumes::{self, Contents, Observation, is_host_path};
+use manager_core::{
+    state::{
+        derived::claims::{self, is_host_path},
+        records::volumes::Contents,
+    },
+    volumes::{self, Observation},
+};
 use proto::{
     model::{NodeId, Timestamp},
     wire::{DataContents, DataQuery, DataReport, NodeQuery},
@@ -73,7 +79,7 @@ impl VolumeRefresh {
 
     /// Returns the host paths of all services.
     pub fn mounted_paths(&self) -> BTreeSet<String> {
-        self.store.latest().services().flat_map(|service| volumes::host_paths(&service.spec)).collect()
+        self.store.latest().services().flat_map(|service| claims::host_paths(&service.spec)).collect()
     }
 }
 

@@ -6,8 +6,15 @@ use crate::{
     rpc::status::of_propose,
 };
 use manager_core::{
-    images::{CatalogChange, ImageName, Manifest, Target, access, collection::PUBLISH_GRACE, is_internal},
-    state::Transaction,
+    images::access,
+    state::{
+        Transaction,
+        records::{
+            catalog::{ImageName, Manifest, Target, is_internal},
+            catalog_change::CatalogChange,
+            catalog_collection::PUBLISH_GRACE,
+        },
+    },
 };
 use pki::{Identity, Known, PeerInfo};
 use proto::{

@@ -2,13 +2,16 @@
 
 use super::Images;
 use crate::rpc::status::of_propose;
-use futures::{StreamExt, TryStreamExt, stream, stream::FuturesUnordered};
+use futures::{
+    StreamExt, TryStreamExt,
+    stream::{self, FuturesUnordered},
+};
 use manager_core::{
-    images::{
-        CatalogChange, collection,
-        replication::{self, NodePlan},
+    images::replication::{self, NodePlan},
+    state::{
+        State, Transaction,
+        records::{catalog_change::CatalogChange, catalog_collection::is_due},
     },
-    state::{State, Transaction},
 };
 use proto::{
     aligned_timer::nap,
@@ -73,7 +76,7 @@ pub(crate) async fn run(images: &Images) {
     loop {
         if Instant::now() >= next_collection {
             next_collection = Instant::now() + RETRY_DELAY;
-            if collection::is_due(&store.latest(), images.0.clock.now()) {
+            if is_due(&store.latest(), images.0.clock.now()) {
                 // Not awaited here: the rounds in progress must keep running.
                 rounds.push(futures::future::Either::Left(async { (None, collect(images).await) }));
             }

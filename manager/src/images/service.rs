@@ -6,15 +6,21 @@ use crate::{
     consensus::{author::Author, store::ProposeError},
     rpc::status::of_propose,
 };
-use futures::{StreamExt, stream, stream::BoxStream};
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
 use manager_core::{
     authz::{self, Proof},
     images::{
-        CatalogChange, ImageName, access, project_files,
+        access,
         replication::{self, REPLICAS_BEFORE_ACK},
         tracker::{self, Scope},
     },
-    state::{ObjectId, Refusal, State},
+    state::{
+        ObjectId, Refusal, State,
+        records::{catalog::ImageName, catalog_change::CatalogChange, project_archives},
+    },
 };
 use proto::{
     content_digest::ContentDigest,
@@ -117,7 +123,7 @@ impl distribution_server::Distribution for DistributionService {
         let name = match project_stack.as_str() {
             "" => ImageName::parse(&reference)
                 .ok_or_else(|| Status::invalid_argument("the reference has an invalid digest"))?,
-            stack => project_files::name(stack, parse(&reference)?),
+            stack => project_archives::name(stack, parse(&reference)?),
         };
         if !self.0.may_read(&state, node, &name.repository) {
             return Err(Status::permission_denied(format!(
@@ -163,7 +169,7 @@ impl distribution_server::Distribution for DistributionService {
                 .extend(u16::try_from(request.port).ok().filter(|port| *port > 0).map(|port| (node, port)));
             // Nodes do not keep the archives of project files.
             let relays =
-                !request.repository.is_empty() && project_files::owner(&request.repository).is_none();
+                !request.repository.is_empty() && project_archives::owner(&request.repository).is_none();
             hints
                 .tracker
                 .start(tracker::Request { node, digest, scope, replicas: &replicas, relays }, is_usable)

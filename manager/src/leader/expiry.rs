@@ -5,7 +5,11 @@ use crate::{
     consensus::store::{ProposeError, Store},
     dispatcher::VolumeRefresh,
 };
-use manager_core::{requests::person, stacks::ttl, volumes};
+use manager_core::{
+    requests::{person, ttl},
+    stacks::volumes_to_remove,
+    volumes,
+};
 use proto::{
     aligned_timer::nap,
     model::{Stack, StackId},
@@ -72,10 +76,10 @@ async fn clean_up_always(refresh: &VolumeRefresh, clock: Clock) {
 /// Tries once to remove each volume of an expired stack.
 async fn clean_up(refresh: &VolumeRefresh, stack: &Stack, clock: Clock) -> Result<(), ProposeError> {
     let (listed, mut failed) = (refresh.store.latest(), Vec::new());
-    for copy in ttl::volumes_to_remove(&listed, stack) {
+    for copy in volumes_to_remove(&listed, stack) {
         // The previous removal may have taken long, and a deposed leader must not remove data.
         let state = refresh.store.current().await?;
-        if !state.stack(stack.id).is_some_and(|stack| ttl::volumes_to_remove(&state, stack).contains(&copy)) {
+        if !state.stack(stack.id).is_some_and(|stack| volumes_to_remove(&state, stack).contains(&copy)) {
             continue;
         }
         let query = NodeQuery { remove_volume: copy.name.clone(), ..Default::default() };

@@ -26,8 +26,9 @@ use crate::{
 };
 use image_watch::LookUp;
 use manager_core::{
-    liveness::Liveness,
-    reconcile::{Backlog, PAUSE_MAX, Reconciler},
+    queries::contacts::Liveness,
+    reconcile::{Backlog, Reconciler},
+    scope::PAUSE_MAX,
 };
 use membership::Membership;
 use proto::{aligned_timer::nap, h2_coalesce::aside, model::Availability};

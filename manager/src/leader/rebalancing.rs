@@ -4,7 +4,7 @@
 use crate::clock::RandomIds;
 use manager_core::{
     Decision,
-    liveness::Liveness,
+    queries::contacts::Liveness,
     rebalancer::{self, Search},
     state::State,
 };

@@ -1,7 +1,7 @@
 //! Refreshes the volume records in the background, to notice what users and containers do on the nodes.
 
 use crate::dispatcher::{QueryError, VolumeRefresh};
-use manager_core::volumes::is_awaited;
+use manager_core::state::derived::claims::is_awaited;
 use proto::{aligned_timer::nap, model::NodeId};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;

@@ -4,14 +4,13 @@ use crate::consensus::{author::Author, store::ProposeError};
 use manager_core::{
     certificates::CertificateError,
     cluster::{membership::MembershipError, root_rotation::RootRotationError, signers::SignersError},
+    queries::find::FindError,
     requests::{
         attachment::AttachmentError, cluster::SettingsError, connection::ConnectionError,
-        container::ContainerError, find::FindError, grant::GrantError, network::NetworkError,
-        node::NodeError, payload::PayloadError, person::PersonError, registry_login::SharedLoginError,
-        service::ServiceError,
+        container::ContainerError, grant::GrantError, network::NetworkError, node::NodeError,
+        payload::PayloadError, person::PersonError, registry_login::SharedLoginError, service::ServiceError,
     },
-    routes::RouteError,
-    state::Refusal,
+    state::{Refusal, invariants::route_error::RouteError},
 };
 use pki::{authority::AuthorityError, external::ExternalError, signer::SignError};
 use proto::{

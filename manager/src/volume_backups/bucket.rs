@@ -10,13 +10,18 @@ use crate::{
 use futures::future::BoxFuture;
 use manager_core::{
     backups::{
-        BackupChange, BackupSet, ClusterCopy, check_part,
+        check_part,
         cluster_copy::{self, Schedule, writable_target},
         recovery, transaction,
     },
     cluster::backups::{begin, set_key},
-    images::Catalog,
-    state::{Refusal, State, Transaction},
+    state::{
+        Refusal, State, Transaction,
+        records::{
+            backups::{BackupChange, BackupSet, ClusterCopy},
+            catalog::Catalog,
+        },
+    },
 };
 use proto::{
     aligned_timer::nap,

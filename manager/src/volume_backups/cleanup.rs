@@ -2,7 +2,10 @@
 
 use super::{VolumeBackups, driver::Driver, restore::relay_path};
 use crate::{clock::Clock, rpc::status::of_propose};
-use manager_core::backups::{self, OperationId, OperationKind, Retirement};
+use manager_core::{
+    backups,
+    state::records::backups::{OperationId, OperationKind, Retirement},
+};
 use proto::wire::{
     NodeQuery, VolumeStep,
     volume_step::{Discard, Kind, Retire},

@@ -7,8 +7,13 @@ use super::{VolumeBackups, hooks::Hook, of_backup, repositories::describe};
 use crate::clock::Clock;
 use futures::future::BoxFuture;
 use manager_core::{
-    backups::{self, BackupSet, Location, Operation, OperationId, OperationKind, OperationVolume, Phase},
-    state::State,
+    backups,
+    state::{
+        State,
+        records::backups::{
+            BackupSet, Location, Operation, OperationId, OperationKind, OperationVolume, Phase,
+        },
+    },
 };
 use proto::{
     model::{NodeId, Timestamp},

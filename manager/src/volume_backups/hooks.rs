@@ -2,9 +2,9 @@
 
 use super::{driver::Driver, of_backup};
 use manager_core::{
-    backups::{self, OperationKind},
+    backups,
     images::replication::is_up,
-    state::State,
+    state::{State, records::backups::OperationKind},
 };
 use proto::{
     model::{BackupMode, BackupPolicy, TaskId},

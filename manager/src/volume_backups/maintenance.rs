@@ -2,7 +2,10 @@
 
 use super::{driver::Driver, repositories::describe, steps::repository_step};
 use crate::clock::Clock;
-use manager_core::backups::{self, BackupSet, Location, OperationKind};
+use manager_core::{
+    backups,
+    state::records::backups::{BackupSet, Location, OperationKind},
+};
 use proto::wire::{
     ResticSnapshot,
     repository_step::{Check, Forget, Kind as Action, List},

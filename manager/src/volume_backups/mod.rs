@@ -31,8 +31,8 @@ use crate::{
 };
 use driver::Progress;
 use manager_core::{
-    backups::{BackupError, ErrorKind, OperationId},
-    state::{Refusal, State, Transaction},
+    backups::{BackupError, ErrorKind},
+    state::{Refusal, State, Transaction, records::backups::OperationId},
 };
 use proto::wire;
 use std::{

@@ -6,8 +6,14 @@ use super::{
     restore::unreadable,
     steps::{RunningStep, repository_step},
 };
-use futures::{StreamExt, TryStreamExt, stream, stream::BoxStream};
-use manager_core::backups::{self, BackupSet, Location, Snapshot};
+use futures::{
+    StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
+use manager_core::{
+    backups,
+    state::records::backups::{BackupSet, Location, Snapshot},
+};
 use proto::wire::{
     VolumeSnapshotChunk, VolumeStep,
     repository_step::{Dump, Kind as Action},

@@ -1,7 +1,7 @@
 //! Moves volumes: copies them while their services run, stops those, and sends the rest.
 
 use super::{checks, driver::Driver, millis, steps::hostname};
-use manager_core::backups::{OperationKind, Phase};
+use manager_core::state::records::backups::{OperationKind, Phase};
 use proto::wire::{
     VolumeStepResult,
     volume_step::{Discard, Kind, Pass, Transfer},

@@ -2,9 +2,9 @@
 
 use super::{VolumeBackups, steps::hostname};
 use crate::recovery::backup::BackupKey;
-use manager_core::{
-    backups::{BackupSet, Location, SetId},
-    state::State,
+use manager_core::state::{
+    State,
+    records::backups::{BackupSet, Location, SetId},
 };
 use proto::wire::{ResticRepository, restic_repository};
 use ring::hmac;

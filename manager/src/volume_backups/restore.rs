@@ -7,9 +7,12 @@ use super::{
     steps::{hostname, repository_step},
 };
 use manager_core::{
-    backups::{self, BackupChange, BackupSet, Location, OperationId, OperationVolume, Phase},
+    backups,
     images::{access::is_manager, replication::is_up},
-    state::{State, Transaction},
+    state::{
+        State, Transaction,
+        records::backups::{BackupChange, BackupSet, Location, OperationId, OperationVolume, Phase},
+    },
 };
 use proto::wire::{
     ResticRepository,

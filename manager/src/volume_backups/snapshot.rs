@@ -10,10 +10,13 @@ use super::{
 use crate::{clock::Clock, recovery::backup::BackupKey};
 use futures::future::join_all;
 use manager_core::{
-    backups::{self, BackupSet, Location, OperationKind, OperationVolume, Phase, Snapshot},
+    backups,
     cluster::backups::set_key,
     images::access::is_manager,
-    state::{State, Transaction},
+    state::{
+        State, Transaction,
+        records::backups::{BackupSet, Location, OperationKind, OperationVolume, Phase, Snapshot},
+    },
 };
 use proto::{
     model::{BackupMode, NodeId},

@@ -4,9 +4,12 @@ use super::{VolumeBackups, cleanup, driver};
 use crate::clock::{Clock, RandomIds};
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use manager_core::{
-    backups::{self, Due, Operation, OperationId, Phase, Retirement},
+    backups::{self, Due},
     images::replication::is_up,
-    state::State,
+    state::{
+        State,
+        records::backups::{Operation, OperationId, Phase, Retirement},
+    },
 };
 use proto::{aligned_timer::nap, backoff::Backoff, model::Timestamp};
 use std::time::Duration;

@@ -3,10 +3,12 @@
 use super::{checks, driver::Driver, of_backup, steps::hostname};
 use crate::clock::Clock;
 use manager_core::{
-    backups::{self, Phase},
-    images::ImageName,
-    requests::registry_login::login_of,
-    state::State,
+    backups,
+    queries::credentials::login_of,
+    state::{
+        State,
+        records::{backups::Phase, catalog::ImageName},
+    },
 };
 use proto::wire::{
     self, VolumeStepResult,

@@ -15,7 +15,7 @@
 use super::{Broken, Kept, Step, named};
 use crate::sim::group::EPOCH_MS;
 use manager_core::{
-    orchestrator::placement,
+    queries::placement,
     state::{Change, State},
 };
 use proto::model::{

@@ -55,7 +55,7 @@ use containers::Containers;
 use each_time_has_one_run::Begun;
 use manager_core::{
     Decision,
-    liveness::Liveness,
+    queries::contacts::Liveness,
     state::{Change, Event, EventKind, ObjectId, State, Transaction},
 };
 use numbers_do_not_swing::Swings;

@@ -3,7 +3,7 @@
 //! Seen red: without `ports::clash`.
 
 use super::{Broken, Kept, Step};
-use manager_core::networks::ports::{self, PortNumber};
+use manager_core::state::invariants::ports::{self, PortNumber};
 use proto::model::PortMode;
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@
 
 use super::{Broken, Kept, Step, named};
 use manager_core::{
-    orchestrator::placement,
+    queries::placement,
     state::{Change, State},
 };
 use proto::model::{Preemption, Task, TaskState};

@@ -7,7 +7,7 @@
 //! Seen red: without `platform`, and without `unmet`, in `filter::check_node`.
 
 use super::{Broken, Kept, named};
-use manager_core::{liveness::Liveness, state::State, testing::oracle};
+use manager_core::{queries::contacts::Liveness, state::State, testing::oracle};
 use proto::model::{Node, Task};
 
 /// Looks at a task that a leader places on a node, and at the state just before that.

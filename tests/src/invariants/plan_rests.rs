@@ -4,7 +4,7 @@
 //! Seen red: without the services on nodes that changed in `reconcile::incremental`, and without `View::ask_to_be_woken`.
 
 use super::{Broken, Kept};
-use manager_core::{liveness::Liveness, reconcile, state::State};
+use manager_core::{queries::contacts::Liveness, reconcile, state::State};
 use proto::model::{IdSource, Timestamp};
 
 /// Passes over everything that a leader's pass leads to.

@@ -2,9 +2,12 @@
 //! refers to. Only a user's change may remove or move a reference.
 
 use super::{Broken, Kept, Step};
-use manager_core::{
-    images::{Catalog, CatalogChange, ImageName, Target, is_internal},
-    state::{Change, State},
+use manager_core::state::{
+    Change, State,
+    records::{
+        catalog::{Catalog, ImageName, Target, is_internal},
+        catalog_change::CatalogChange,
+    },
 };
 use proto::content_digest::ContentDigest;
 use std::{collections::BTreeSet, sync::Arc};

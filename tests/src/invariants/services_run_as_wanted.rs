@@ -6,7 +6,7 @@
 //! Seen red: when `orchestrator::restart` does not replace tasks of nodes that are lost.
 
 use super::{Broken, Kept, converged, jobs_end, named, specs_are_the_users};
-use manager_core::{orchestrator::placement, state::State};
+use manager_core::{queries::placement, state::State};
 use proto::model::{Availability, Node, NodeState, Service, ServiceMode, SlotKey, Task, TaskSpec, TaskState};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,7 @@
 //! services and of services with several replicas, which may be per node.
 
 use super::{Broken, Kept, named};
-use manager_core::orchestrator::volume_binding::kept_volumes;
+use manager_core::state::derived::volume_binding::kept_volumes;
 use proto::model::{NodeId, ServiceMode, Task};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 //! Seen red: when the scheduler never takes nodes on which tasks have failed.
 
 use super::{Broken, Kept, named};
-use manager_core::{stacks, state::State, testing::oracle};
+use manager_core::{queries::dependencies, state::State, testing::oracle};
 use proto::model::{AffinityTo, DesiredState, Preemption, Priority, Service, Task, TaskState, TasksOf};
 
 const PROMISE: &str = "tasks_that_wait_have_to";
@@ -14,7 +14,7 @@ pub(super) fn check(state: &State) -> Kept {
         task.desired <= DesiredState::Running && task.status.state == TaskState::Pending
     };
     // Whether these wait with reason is looked at with the stacks.
-    let for_others = stacks::waiting(state);
+    let for_others = dependencies::waiting(state);
     for task in state.tasks_unplaced().filter(waits).filter(|task| !for_others.contains_key(&task.service)) {
         let mut nodes = state.nodes().filter(|node| task.node.is_none_or(|own| own == node.id));
         let is_gone = |other: &Task| makes_room(state, other, task);

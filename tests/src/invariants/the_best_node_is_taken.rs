@@ -9,10 +9,9 @@
 use super::{Broken, Kept, named};
 use manager_core::{
     Decision,
-    liveness::Liveness,
-    state::{Change, State},
+    queries::contacts::Liveness,
+    state::{Change, State, derived::claims::has_data},
     testing::oracle,
-    volumes,
 };
 use proto::model::{Node, SlotKey, Task, TaskState};
 
@@ -27,8 +26,7 @@ pub(super) fn keeps_room(state: &State, decision: &Decision) -> bool {
 /// Looks at a task that a leader places on a node, and at the state just before that.
 pub(super) fn check(state: &State, task: &Task, node: &Node, liveness: &Liveness) -> Kept {
     let has_failed = |it: &Task| matches!(it.status.state, TaskState::Failed | TaskState::Rejected);
-    let is_free =
-        matches!(task.slot, SlotKey::Replica(_)) && task.moved.is_none() && !volumes::has_data(&task.spec);
+    let is_free = matches!(task.slot, SlotKey::Replica(_)) && task.moved.is_none() && !has_data(&task.spec);
     if !is_free || task.preflight || state.tasks_of(task.service).any(|it| has_failed(it)) {
         return Ok(());
     }

@@ -9,12 +9,17 @@ use super::{
 };
 use manager_core::{
     images::{
-        CatalogChange, ImageName, Manifest, Target,
-        collection::{self, PUSH_GRACE},
         replication,
         testing::{digest, image, push},
     },
-    state::{State, Transaction},
+    state::{
+        State, Transaction,
+        records::{
+            catalog::{ImageName, Manifest, Target},
+            catalog_change::CatalogChange,
+            catalog_collection::{PUSH_GRACE, is_due},
+        },
+    },
 };
 use proto::model::{NodeId, Timestamp};
 use std::{collections::BTreeSet, time::Duration};
@@ -41,7 +46,7 @@ impl World {
                 proposals.extend(user_change(&state, &usable, now, &mut self.catalog_rng));
             }
             // Decided before the user's change is applied, and applied after it.
-            if collection::is_due(&state, now) {
+            if is_due(&state, now) {
                 proposals.push((vec![CatalogChange::Collect], now));
             }
             for (changes, at) in proposals.into_iter().filter(|(changes, _)| !changes.is_empty()) {

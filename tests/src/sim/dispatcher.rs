@@ -13,8 +13,8 @@ use manager_core::{
         assignments::SentAssignments,
         network_acks::{NetworkAcks, Reached},
     },
-    liveness::Contact,
     networks::Tables,
+    queries::contacts::Contact,
     state::{Change, Event, Expect, ObjectId, Transaction},
 };
 use proto::{

@@ -14,7 +14,7 @@ use manager_core::{
     autoscaler::{Autoscaler, Usage},
     dispatch::{affected_nodes::AffectedNodes, network_updates::NetworkUpdates},
     image_watch::Rounds,
-    liveness::{Contact, Liveness},
+    queries::contacts::{Contact, Liveness},
     rebalancer,
     reconcile::Reconciler,
     state::{Event, Refusal, State},

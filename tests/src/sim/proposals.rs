@@ -2,10 +2,10 @@
 
 use super::requests::Request;
 use manager_core::{
-    cron, rebalancer,
+    rebalancer,
     requests::{
-        connection, network as network_requests, node as node_requests, payload, service as service_requests,
-        stack,
+        connection, job, network as network_requests, node as node_requests, payload,
+        service as service_requests, stack,
     },
     state::{Change, State, Transaction},
 };
@@ -43,7 +43,7 @@ pub(super) fn transactions(
         Request::Control(id, control) => service_requests::control(state, service(id)?, *control, now)
             .map(one)
             .map_err(|error| text(&error)),
-        Request::Start(id) => cron::start(service(id)?, now).map(one).map_err(|error| text(&error)),
+        Request::Start(id) => job::start(service(id)?, now).map(one).map_err(|error| text(&error)),
         Request::Rebalance(true) => rebalancer::begin(state, now)
             .map(|(_, begun)| Vec::from_iter(begun))
             .map_err(|error| text(&error)),

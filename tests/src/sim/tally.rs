@@ -1,8 +1,8 @@
 //! How much of what happened in a history: one in which nothing does would find nothing.
 
-use manager_core::{
-    images::{CatalogChange, is_internal},
-    state::{Change, State, Transaction},
+use manager_core::state::{
+    Change, State, Transaction,
+    records::{catalog::is_internal, catalog_change::CatalogChange},
 };
 use proto::model::{Autoscale, CarriedOut, TaskId};
 use std::collections::{BTreeMap, BTreeSet};

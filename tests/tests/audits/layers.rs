@@ -1,10 +1,13 @@
-//! Checks that each layer of a crate imports only those that `docs/design/architecture.md` lists after it.
+//! Checks that each top-level module of a crate imports only those that `docs/design/architecture.md` lists after it.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     path::{Path, PathBuf},
 };
+
+/// The contents of a crate's source files, by their paths below `src`.
+type Files = BTreeMap<String, String>;
 
 #[test]
 fn every_layer_imports_only_those_documented_after_it() -> io::Result<()> {
@@ -13,10 +16,16 @@ fn every_layer_imports_only_those_documented_after_it() -> io::Result<()> {
     let mut found = Vec::new();
     for source in ["ctl/daemon/src", "manager/src", "worker/src"] {
         let row = page.lines().find(|line| line.starts_with(&format!("| [`{source}`]")));
-        let contents = row.and_then(|row| row.split('|').nth(2)).expect("the code map lists the crate");
-        let layers: Vec<&str> = contents.split('`').skip(1).step_by(2).collect();
-        found.extend(violations(&root.join(source), &layers)?.iter().map(|line| format!("{source}/{line}")));
+        let layers: Vec<&str> = modules_in(row.expect("the code map lists the crate")).collect();
+        let files = read_crate(&root.join(source))?;
+        found.extend(violations(&files, &layers).iter().map(|line| format!("{source}/{line}")));
     }
+    let rows = page.lines().skip_while(|line| !line.starts_with("| Layer | Modules |"));
+    let layers: Vec<&str> = rows.take_while(|line| line.starts_with('|')).flat_map(modules_in).collect();
+    assert_eq!(layers.last(), Some(&"state"), "the state must import no rule");
+    // The test of a rule runs a whole cluster, and so uses every layer.
+    let files = without_tests(read_crate(&root.join("manager/core/src"))?);
+    found.extend(violations(&files, &layers).iter().map(|line| format!("manager/core/src/{line}")));
     assert!(
         found.is_empty(),
         "the code map in docs/design/architecture.md is violated:\n{}",
@@ -34,26 +43,76 @@ fn imports_are_found_in_groups_expressions_and_relative_paths() {
     assert_eq!(root_imports(source, 2), ["a", "b", "c", "d", "e", "f"].into());
 }
 
-/// Returns the upward imports of a crate, its unlisted directories, and the listed layers that it lacks.
-fn violations(source: &Path, layers: &[&str]) -> io::Result<BTreeSet<String>> {
-    let lib = fs::read_to_string(source.join("lib.rs"))?;
+#[test]
+fn root_files_and_reexports_are_checked_but_test_modules_can_be_exempt() {
+    let files = [
+        ("lib.rs", "mod high;\nmod low;\nmod stray;\npub use high::Rule;"),
+        ("high.rs", "use crate::low;"),
+        ("low.rs", "#[cfg(test)]\nmod sample;\nuse crate::Rule;"),
+        ("low/sample.rs", "use crate::high;"),
+        ("low/part.rs", "#[cfg(test)]\nmod tests {\nuse crate::high; }"),
+        ("stray.rs", ""),
+    ];
+    let files = without_tests(files.map(|(path, code)| (path.to_owned(), code.to_owned())).into());
+    let found = Vec::from_iter(violations(&files, &["high", "low", "gone"]));
+    assert_eq!(found, ["gone does not exist", "low.rs imports `high`", "stray is not listed"]);
+}
+
+/// Returns the modules that the second cell of a table row lists.
+fn modules_in(row: &str) -> impl Iterator<Item = &str> {
+    row.split('|').nth(2).unwrap_or_default().split('`').skip(1).step_by(2)
+}
+
+/// Returns the upward imports of a crate, its unlisted modules, and the listed layers that it lacks.
+fn violations(files: &Files, layers: &[&str]) -> BTreeSet<String> {
+    let lib = &files["lib.rs"];
     let exists = |layer: &str| lib.contains(&format!("mod {layer};"));
     let mut found: BTreeSet<_> =
         layers.iter().filter(|layer| !exists(layer)).map(|layer| format!("{layer} does not exist")).collect();
-    for path in rust_files(source)? {
-        let file = path.strip_prefix(source).expect("the file was found there").to_string_lossy();
-        let module: Vec<&str> = file.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
+    for (file, code) in files {
+        let module: Vec<&str> = module_path(file).split('/').collect();
         if let Some(rank) = layers.iter().position(|layer| *layer == module[0]) {
-            let text = fs::read_to_string(&path)?;
             let imported =
-                root_imports(&text, module.len()).into_iter().map(|name| defining_module(&lib, name));
+                root_imports(code, module.len()).into_iter().map(|name| defining_module(lib, name));
             let upward = imported.filter(|layer| layers[..rank].contains(layer));
             found.extend(upward.map(|layer| format!("{file} imports `{layer}`")));
-        } else if file.contains('/') {
+        } else if file != "lib.rs" {
             found.insert(format!("{} is not listed", module[0]));
         }
     }
-    Ok(found)
+    found
+}
+
+/// Returns the module of a file as a path with slashes, which is empty for the crate root.
+fn module_path(file: &str) -> &str {
+    if file == "lib.rs" { "" } else { file.trim_end_matches(".rs").trim_end_matches("/mod") }
+}
+
+/// Removes inline tests, files named `*_tests.rs`, and the modules that are declared only for tests.
+fn without_tests(mut files: Files) -> Files {
+    let mut test_modules = Vec::new();
+    for (file, code) in &mut files {
+        code.truncate(code.find("mod tests {").unwrap_or(code.len()));
+        for (attribute, item) in code.lines().zip(code.lines().skip(1)) {
+            if (attribute == "#[cfg(test)]" || attribute.starts_with("#[cfg(any(test,"))
+                && let Some((_, name)) = item.split_once("mod ")
+            {
+                test_modules.push(Path::new(module_path(file)).join(name.trim_end_matches(';')));
+            }
+        }
+    }
+    let is_test =
+        |file: &str| test_modules.iter().any(|module| Path::new(module_path(file)).starts_with(module));
+    files.retain(|file, _| !file.ends_with("_tests.rs") && !is_test(file));
+    files
+}
+
+fn read_crate(source: &Path) -> io::Result<Files> {
+    let read = |path: &PathBuf| {
+        let file = path.strip_prefix(source).expect("the file was found there");
+        Ok((file.to_string_lossy().into_owned(), fs::read_to_string(path)?))
+    };
+    rust_files(source)?.iter().map(read).collect()
 }
 
 pub(super) fn rust_files(directory: &Path) -> io::Result<Vec<PathBuf>> {

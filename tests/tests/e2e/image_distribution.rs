@@ -9,7 +9,7 @@ use crate::{
     images::registry::Registry,
 };
 use anyhow::{Context, Result, ensure};
-use manager_core::images::ImageName;
+use manager_core::state::records::catalog::ImageName;
 use proto::{
     model::NodeId,
     wire::{

@@ -8,7 +8,10 @@ use crate::{
     node::Node,
 };
 use manager::caller::{Caller, caller_of};
-use manager_core::images::{access, is_internal, project_files};
+use manager_core::{
+    images::access,
+    state::records::{catalog::is_internal, project_archives},
+};
 use proto::{
     model::{Name, User, UserRole, cluster::VOLUMES_LEVEL},
     wire::{self, manager_images_server},
@@ -74,7 +77,7 @@ impl manager_images_server::ManagerImages for ManagerImagesService {
         }
         let first = chunks.message().await?.unwrap_or_default();
         first.stack.parse::<Name>().map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let repository = project_files::repository(&first.stack);
+        let repository = project_archives::repository(&first.stack);
         if user.as_ref().is_some_and(|user| access::check_write(user, &repository).is_err()) {
             return Err(Status::permission_denied(format!("stack {} is outside your stacks", first.stack)));
         }

@@ -11,7 +11,7 @@ use crate::{
 use build_core::plan::ImageRequest;
 use builder::{BaseImages, Client, Progress};
 use futures::future::BoxFuture;
-use manager_core::images::{access, is_internal};
+use manager_core::{images::access, state::records::catalog::is_internal};
 use proto::{error_chain::full_chain, model::User};
 use std::error::Error;
 use tonic::Status;

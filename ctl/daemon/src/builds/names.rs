@@ -1,6 +1,6 @@
 //! Validation of the names that a build gives to its image.
 
-use manager_core::images::{access, is_internal};
+use manager_core::{images::access, state::records::catalog::is_internal};
 use proto::{error_chain::full_chain, model::User, wire::BuildOptions};
 use tonic::Status;
 use worker_images::Reference;

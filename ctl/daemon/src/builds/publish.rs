@@ -9,8 +9,14 @@ use crate::{
 use builder::{Client, Progress};
 use manager::clock::Clock;
 use manager_core::{
-    images::{ImageName, collection::PUSH_GRACE, is_internal, replication},
-    state::State,
+    images::replication,
+    state::{
+        State,
+        records::{
+            catalog::{ImageName, is_internal},
+            catalog_collection::PUSH_GRACE,
+        },
+    },
 };
 use proto::{model::Timestamp, wire};
 use tonic::Status;

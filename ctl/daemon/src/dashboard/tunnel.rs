@@ -5,7 +5,7 @@ use crate::node::Node;
 use bytes::Bytes;
 use futures::{StreamExt, stream::BoxStream};
 use manager::caller::caller_node;
-use manager_core::{routes::edge_service, state::State};
+use manager_core::state::{State, derived::edge_service::edge_service};
 use pki::Peer;
 use proto::{
     model::{NodeId, SlotKey},

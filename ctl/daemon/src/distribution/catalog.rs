@@ -2,9 +2,9 @@
 
 use super::{Distribution, ask};
 use manager::Manager;
-use manager_core::{
-    images::{CatalogChange, CatalogError},
-    state::State,
+use manager_core::state::{
+    State,
+    records::catalog_change::{CatalogChange, CatalogError},
 };
 use proto::{
     content_digest::ContentDigest,

@@ -5,7 +5,7 @@ use super::{
     catalog::{Actor, ChangeError},
     sources::PeerSources,
 };
-use manager_core::images::project_files;
+use manager_core::{images::project_files, state::records::project_archives};
 use proto::{
     content_digest::ContentDigest,
     wire::{FindImageRequest, SendProjectFilesRequest},
@@ -39,7 +39,7 @@ impl Distribution {
             ChangeError::Rejected(error) => Status::failed_precondition(error.to_string()),
             ChangeError::Rpc(status) => status,
         })?;
-        self.await_replicas(&project_files::repository(&stack), &digest).await.map(drop)
+        self.await_replicas(&project_archives::repository(&stack), &digest).await.map(drop)
     }
 
     /// Opens this node's replica of an archive, or downloads it to a temporary file.
@@ -58,7 +58,7 @@ impl Distribution {
             return blocking(move || File::open(path)).await;
         }
         let sources = PeerSources::new(self.clone(), None, digest.clone(), found.size_bytes)
-            .in_repository(project_files::repository(stack));
+            .in_repository(project_archives::repository(stack));
         self.download(sources, digest, found.size_bytes, Upload::into_file).await
     }
 }

@@ -3,9 +3,12 @@
 use super::{lookup::for_scheduler, of_store, resolve::pinned_response};
 use crate::{distribution::blocking, node::Node};
 use manager_core::{
-    images::{ImageName, access, is_internal},
-    orchestrator::placement::runs_platform,
-    state::State,
+    images::access,
+    queries::placement::runs_platform,
+    state::{
+        State,
+        records::catalog::{ImageName, is_internal},
+    },
 };
 use proto::{
     content_digest::ContentDigest,

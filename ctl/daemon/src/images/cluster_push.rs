@@ -5,7 +5,7 @@ use crate::{
     distribution::catalog::{Actor, ChangeError},
     node::Node,
 };
-use manager_core::images::{CatalogChange, Manifest};
+use manager_core::state::records::{catalog::Manifest, catalog_change::CatalogChange};
 use proto::{content_digest::ContentDigest, wire::PullProgress};
 use tonic::Status;
 use worker_images::{ImageStore, Reference, StoreError};

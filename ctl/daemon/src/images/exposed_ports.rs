@@ -7,7 +7,7 @@ use super::{
     resolve::RESOLVE_TIMEOUT,
 };
 use crate::node::Node;
-use manager_core::{images::ImageName, state::State};
+use manager_core::state::{State, records::catalog::ImageName};
 use proto::{
     content_digest::ContentDigest,
     error_chain::full_chain,

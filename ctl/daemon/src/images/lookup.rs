@@ -9,8 +9,7 @@ use manager::leader::image_watch::LookUp;
 use manager_core::{
     authz::RegistryCheck,
     image_watch::{FoundImage, Look, Request},
-    images::is_internal,
-    state::State,
+    state::{State, records::catalog::is_internal},
 };
 use proto::{
     error_chain::full_chain,

@@ -2,7 +2,7 @@
 
 use super::catalog_lookup::{catalog_state, digest_in};
 use crate::{distribution::catalog::Actor, node::Node};
-use manager_core::images::CatalogChange;
+use manager_core::state::records::catalog_change::CatalogChange;
 use proto::image_reference::CLUSTER_REGISTRY;
 use tonic::Status;
 use worker_images::Reference;

@@ -15,7 +15,10 @@ use manager::{
     recovery::backup::{self, BackupKey, Header},
     volume_backups::bucket::{BucketClient, cluster_repository, volume_repository},
 };
-use manager_core::{backups::SetId, images::Catalog, state::State};
+use manager_core::state::{
+    State,
+    records::{backups::SetId, catalog::Catalog},
+};
 use proto::{
     error_chain::full_chain,
     model::BackupTarget,

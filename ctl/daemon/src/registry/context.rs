@@ -3,8 +3,11 @@
 use super::{error::ApiError, route::Name};
 use crate::distribution::{Distribution, catalog::Actor};
 use manager_core::{
-    images::{Catalog, CatalogChange, access, replication},
-    state::State,
+    images::{access, replication},
+    state::{
+        State,
+        records::{catalog::Catalog, catalog_change::CatalogChange},
+    },
 };
 use proto::{
     content_digest::{Algorithm, ContentDigest},

@@ -4,7 +4,7 @@ use super::{
     annotations::Annotations,
     error::{ApiError, Code},
 };
-use manager_core::images::{CatalogError, Manifest};
+use manager_core::state::records::{catalog::Manifest, catalog_change::CatalogError};
 use proto::content_digest::ContentDigest;
 use serde::Deserialize;
 use std::{

@@ -3,7 +3,7 @@
 use super::body::{Headers, Reply, full, reply};
 use crate::distribution::catalog::ChangeError;
 use http::StatusCode;
-use manager_core::images::{CatalogError, access::AccessDenied};
+use manager_core::{images::access::AccessDenied, state::records::catalog_change::CatalogError};
 use proto::{content_digest::InvalidDigest, error_chain::full_chain};
 use serde::Serialize;
 use tonic::Status;

@@ -9,7 +9,10 @@ use super::{
     route::{Name, ReferrersQuery},
 };
 use http::StatusCode;
-use manager_core::images::{CatalogError, access, is_internal};
+use manager_core::{
+    images::access,
+    state::records::{catalog::is_internal, catalog_change::CatalogError},
+};
 use proto::content_digest::ContentDigest;
 use serde_json::json;
 use std::io::Read;

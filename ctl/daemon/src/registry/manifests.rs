@@ -9,7 +9,10 @@ use super::{
 };
 use http::{Request, StatusCode, header::CONTENT_TYPE};
 use hyper::body::{Body, Incoming};
-use manager_core::images::{CatalogChange, Target, replication::REPLICAS_BEFORE_ACK};
+use manager_core::{
+    images::replication::REPLICAS_BEFORE_ACK,
+    state::records::{catalog::Target, catalog_change::CatalogChange},
+};
 use proto::content_digest::{Algorithm, ContentDigest};
 use std::time::Duration;
 use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};

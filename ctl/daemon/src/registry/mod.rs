@@ -36,7 +36,10 @@ use error::ApiError;
 use http::{HeaderValue, Request, StatusCode};
 use hyper::body::Incoming;
 use manager::Manager;
-use manager_core::images::{CatalogChange, Target, access};
+use manager_core::{
+    images::access,
+    state::records::{catalog::Target, catalog_change::CatalogChange},
+};
 use proto::model::{NodeId, Role};
 use route::{Action, Name, Route};
 use std::{net::IpAddr, sync::Arc};

@@ -9,7 +9,7 @@ use super::{
 };
 use http::{Method, Request, StatusCode, header::RANGE};
 use hyper::body::Incoming;
-use manager_core::images::{CatalogError, Target};
+use manager_core::state::records::{catalog::Target, catalog_change::CatalogError};
 use proto::content_digest::ContentDigest;
 
 pub(super) async fn manifest(

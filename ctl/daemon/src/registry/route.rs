@@ -5,7 +5,7 @@ use super::{
     paging::Page,
 };
 use http::{Method, StatusCode};
-use manager_core::images::Target;
+use manager_core::state::records::catalog::Target;
 use percent_encoding::percent_decode_str;
 use proto::{
     content_digest::{Algorithm, ContentDigest},
@@ -240,6 +240,7 @@ impl RequestLine<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use manager_core::state::records::catalog::is_internal;
     use proptest::prelude::*;
     use proto::testing::near;
 
@@ -346,7 +347,7 @@ mod tests {
         ) {
             for method in [Method::GET, Method::POST, Method::PUT] {
                 if let Ok(Route::Repository(name, _)) = Route::parse(&method, &path, &query) {
-                    prop_assert!(manager_core::images::is_internal(name.repository()));
+                    prop_assert!(is_internal(name.repository()));
                     prop_assert!(!name.repository().contains(".."));
                 }
             }

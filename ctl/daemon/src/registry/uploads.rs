@@ -10,7 +10,7 @@ use super::{
 };
 use http::{Request, StatusCode, header::CONTENT_RANGE};
 use hyper::body::{Body, Incoming};
-use manager_core::images::{CatalogChange, access};
+use manager_core::{images::access, state::records::catalog_change::CatalogChange};
 use proto::content_digest::ContentDigest;
 use worker_images::Upload;
 

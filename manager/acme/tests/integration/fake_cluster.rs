@@ -3,8 +3,8 @@
 use acme::{CommitError, Leader};
 use futures::future::BoxFuture;
 use manager_core::{
-    certificates::{self, HostCertificate, testing::host},
-    state::{Change, State, Transaction},
+    certificates::{self, testing::host},
+    state::{Change, State, Transaction, records::certificates::HostCertificate},
     testing::{TestHarness, route, service},
     updater::new_service,
 };

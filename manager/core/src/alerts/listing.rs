@@ -1,10 +1,10 @@
 //! The part of the alerts that a user or channel sees.
 
-use super::{
-    Alert, Alerts, Channel,
-    silences::{is_known_target, is_silenced},
+use super::silences::{is_known_target, is_silenced};
+use crate::state::{
+    State,
+    records::alerts::{Alert, Alerts, Channel},
 };
-use crate::state::State;
 use proto::{
     model::{
         Timestamp, User,

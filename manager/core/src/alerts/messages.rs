@@ -1,12 +1,15 @@
 //! Compares the alerts with what each channel has been sent, and queues the difference.
 
 use super::{
-    Alert, AlertChange, Alerts, Channel, Tracker, cluster_id, derive_id,
+    Tracker, cluster_id, derive_id,
     listing::{is_top_level, visible_part},
     silences::is_silenced,
     tracker::BATCH_MAX,
 };
-use crate::state::State;
+use crate::state::{
+    State,
+    records::alerts::{Alert, AlertChange, Alerts, Channel},
+};
 use proto::model::{
     Timestamp,
     alert::{ChannelKind, ChannelSpec, Incident, Notification, NotificationKind, NotifiedAlert},

@@ -9,7 +9,6 @@
 mod listing;
 mod messages;
 mod quorum;
-mod record;
 mod requests;
 #[cfg(test)]
 pub(crate) mod sample;
@@ -22,13 +21,12 @@ mod tracker;
 pub use listing::{describe_channel, list};
 pub use messages::{record_attempt, test_message};
 pub use quorum::{checkpoint, quorum_incident};
-pub use record::{Alert, AlertChange, Alerts, Channel, Silence, Thresholds};
 pub use requests::{AlertError, create_channel, find_channel, set_thresholds, thresholds};
 pub use silences::silence;
 pub use timing::Timing;
 pub use tracker::Tracker;
 
-use crate::state::{Change, State, Transaction};
+use crate::state::{Change, State, Transaction, records::alerts::AlertChange};
 use proto::model::cluster::VOLUMES_LEVEL;
 use sha2::{Digest, Sha256};
 

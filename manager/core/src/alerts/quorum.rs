@@ -1,7 +1,10 @@
 //! Which manager reports a lost quorum, and what it keeps across a restart.
 
-use super::{AlertChange, Alerts};
-use crate::{cluster::membership::name_of, state::State};
+use crate::state::{
+    State,
+    derived::nodes::name_of,
+    records::alerts::{AlertChange, Alerts},
+};
 use proto::model::{
     NodeId,
     alert::{Incident, Notification, NotificationKind, NotifiedAlert},

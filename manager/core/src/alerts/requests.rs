@@ -1,7 +1,10 @@
 //! Validates changes to channels and thresholds.
 
-use super::{AlertChange, Channel, Thresholds, is_supported};
-use crate::state::State;
+use super::is_supported;
+use crate::state::{
+    State,
+    records::alerts::{AlertChange, Channel, Thresholds},
+};
 use proto::{
     model::{
         Name,

@@ -1,7 +1,10 @@
 //! Sample data for tests, and for the golden files of feature level 13.
 
-use super::{Alert, AlertChange, Silence, Thresholds, test_message, transaction};
-use crate::testing::TestHarness;
+use super::{test_message, transaction};
+use crate::{
+    state::records::alerts::{Alert, AlertChange, Silence, Thresholds},
+    testing::TestHarness,
+};
 use proto::model::alert::{ChannelKind, ChannelSpec, Incident, Notification, NotificationKind};
 use std::sync::Arc;
 

@@ -1,7 +1,14 @@
 //! Who may silence what, and which alerts a silence matches.
 
-use super::{Alert, AlertChange, AlertError, Alerts, Silence, listing::is_within, requests::require_support};
-use crate::{authz::is_own_volume, cluster::membership::name_of, state::State};
+use super::{AlertError, listing::is_within, requests::require_support};
+use crate::{
+    queries::ownership::is_own_volume,
+    state::{
+        State,
+        derived::nodes::name_of,
+        records::alerts::{Alert, AlertChange, Alerts, Silence},
+    },
+};
 use proto::model::{Name, Service, Timestamp, User, alert::covers, stack::stack_of};
 use std::time::Duration;
 

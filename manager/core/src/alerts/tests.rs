@@ -1,12 +1,14 @@
 //! Histories of incidents, and the messages that they produce.
 
 use super::{
-    record::{HISTORY_MAX, OUTBOX_MAX},
     sample::{channel, incident},
     *,
 };
 use crate::{
-    backups::BackupChange,
+    state::records::{
+        alerts::{HISTORY_MAX, OUTBOX_MAX},
+        backups::BackupChange,
+    },
     testing::{TestHarness, node},
 };
 use proto::{

@@ -1,7 +1,10 @@
 //! Decides when incidents fire and resolve.
 
-use super::{Alert, AlertChange, Alerts, Timing, derive_id, is_active, messages};
-use crate::state::State;
+use super::{Timing, derive_id, is_active, messages};
+use crate::state::{
+    State,
+    records::alerts::{Alert, AlertChange, Alerts},
+};
 use proto::model::{Timestamp, alert::Incident};
 use std::{collections::BTreeMap, sync::Arc};
 

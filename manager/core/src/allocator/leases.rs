@@ -7,9 +7,8 @@ use crate::{
     liveness::lost_at,
     moment::Moment,
     networks,
-    orchestrator::slots::holds_node,
-    reconcile::Scope,
-    state::{Change, State},
+    scope::Scope,
+    state::{Change, State, derived::tasks::holds_node},
 };
 use proto::model::{BLOCK_SIZE, Network, NetworkId, Node, NodeId, NodeLease, NodeState};
 use std::{

@@ -14,8 +14,8 @@ mod vips;
 use crate::{
     Decision, ipam,
     moment::Moment,
-    reconcile::Scope,
-    stacks,
+    queries::dependencies,
+    scope::Scope,
     state::{Change, State},
 };
 use proto::model::{DesiredState, Network, Task, TaskState};
@@ -25,7 +25,7 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment) -> Decision {
     let mut decision = Decision::default();
     leases::join_ingress(state, moment, &mut decision);
     let wanting = vips::decide(state, scope, &mut decision);
-    let waiting = stacks::waiting(state);
+    let waiting = dependencies::waiting(state);
     for task in state.tasks_unplaced().filter(|task| waits(task)) {
         let mut networks = task.spec.task.attachments.iter().map(|attachment| attachment.network);
         let lacking = || networks.find_map(|network| wanting.get(&(task.service, network)));

@@ -7,9 +7,8 @@ use crate::{
     decision::unchanged,
     ipam::Numbers,
     networks::wants_vips,
-    orchestrator::slots::holds_node,
-    reconcile::Scope,
-    state::{Change, State},
+    scope::Scope,
+    state::{Change, State, derived::tasks::holds_node},
 };
 use proto::model::{EndpointMode, Network, NetworkId, Service, ServiceId};
 use std::collections::BTreeMap;

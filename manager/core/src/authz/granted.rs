@@ -1,7 +1,9 @@
 //! The spec whose host access, networks and volumes a user may keep in a change of a service.
 
-use super::is_own;
-use crate::state::{ObjectId, State};
+use crate::{
+    queries::ownership::is_own,
+    state::{ObjectId, State},
+};
 use proto::model::{Name, ServiceId, ServiceSpec, User, job::ONE_OFF_LABEL};
 
 /// Returns the service's previous spec or, for a one-off job, that of its source, whose command the user could change anyway.

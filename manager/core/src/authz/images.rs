@@ -3,11 +3,13 @@
 //! A node has one image store for all stacks, and runs a stored image without credentials. So the leader authorizes the reference
 //! when it enters a spec.
 
-use super::is_own;
 use crate::{
-    images::{ImageName, access, is_internal},
-    requests::{find, registry_login::login_of},
-    state::{ObjectId, State},
+    images::access,
+    queries::{credentials::login_of, find, ownership::is_own},
+    state::{
+        ObjectId, State,
+        records::catalog::{ImageName, is_internal},
+    },
 };
 use proto::{
     convert::{check_image_reference, registry_of},

@@ -14,19 +14,17 @@ mod volume_owners;
 mod volumes;
 
 use crate::{
-    cluster::replacement::MANAGER_LABEL,
-    networks, payloads,
-    state::{Change, ObjectId, State},
+    cluster::membership::MANAGER_LABEL,
+    queries::ownership::is_own,
+    state::{Change, ObjectId, State, derived::services::uses_network, invariants::payloads},
 };
 pub use images::{RegistryCheck, RequestedImage, registry_check};
 use proto::model::{
     HostPattern, Name, PersonId, TokenDigest, User, UserRole, mount_passwords::without_passwords,
-    stack::stack_of,
 };
 use std::collections::BTreeMap;
 use uses::{Uses, of_connections, of_network};
-pub(crate) use volume_owners::mounting_stacks;
-pub use volume_owners::{VolumeCollision, check_implicit_volumes, is_own_volume};
+pub use volume_owners::{VolumeCollision, check_implicit_volumes};
 pub use volumes::note_volumes;
 
 /// How a person proves who they are.
@@ -170,7 +168,7 @@ pub fn seen(person: &User, state: &State) -> State {
         let is_used = match object {
             ObjectId::Network(id) => {
                 let network = state.network(id);
-                network.is_some_and(|it| own.iter().any(|service| networks::uses(it, &service.spec)))
+                network.is_some_and(|it| own.iter().any(|service| uses_network(it, &service.spec)))
             }
             ObjectId::Payload(id) => state
                 .payload(id)
@@ -199,39 +197,6 @@ fn level_for(object: ObjectId, before: &State, after: &State) -> UserRole {
         ObjectId::Service(id) if before.service(id).is_some_and(|it| it.spec.task.edge) => UserRole::Admin,
         _ => UserRole::Operator,
     }
-}
-
-/// Whether an object belongs to a stack of the person's, who may have the whole cluster; also if it is not there.
-pub fn is_own(person: &User, state: &State, object: ObjectId) -> bool {
-    let is_own_name = |name: &str| person.has_stack(name);
-    let is_labelled = |labels: &BTreeMap<String, String>| stack_of(labels).is_some_and(is_own_name);
-    person.stacks.is_empty()
-        || match object {
-            ObjectId::Cluster | ObjectId::Node(_) => false,
-            ObjectId::Service(id) | ObjectId::ServiceSpec(id) | ObjectId::Spare(id) => {
-                state.service(id).is_none_or(|service| is_labelled(&service.spec.labels))
-            }
-            ObjectId::Task(id) => state.task(id).is_none_or(|task| match state.service(task.service) {
-                Some(service) => is_labelled(&service.spec.labels),
-                None => is_labelled(&task.spec.labels),
-            }),
-            ObjectId::Network(id) => {
-                state.network(id).is_none_or(|network| is_labelled(&network.spec.labels))
-            }
-            ObjectId::Payload(id) => {
-                state.payload(id).is_none_or(|payload| is_labelled(&payload.spec.labels))
-            }
-            ObjectId::Stack(id) => state.stack(id).is_none_or(|stack| is_own_name(stack.spec.name.as_str())),
-            ObjectId::Certificate(id) => {
-                state.certificate_by_id(id).is_none_or(|record| is_own_host(person, state, &record.host))
-            }
-        }
-}
-
-/// Returns whether a user has the whole cluster, or a stack with a route on a host.
-pub fn is_own_host(person: &User, state: &State, host: &HostPattern) -> bool {
-    person.stacks.is_empty()
-        || state.services_on_host(host).any(|service| is_own(person, state, ObjectId::Service(service.id)))
 }
 
 /// Refuses what a service or network comes to have that only others may give.

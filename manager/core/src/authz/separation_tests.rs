@@ -1,7 +1,7 @@
 //! The separation of stacks: every kind of object, by every way to refer to it.
 
 use super::{
-    RegistryCheck, RequestedImage, check_implicit_volumes, is_own, is_own_volume, registry_check, seen,
+    RegistryCheck, RequestedImage, check_implicit_volumes, registry_check, seen,
     tests::{creating, may, person, volume},
 };
 use crate::{
@@ -9,10 +9,20 @@ use crate::{
         access, project_files,
         testing::{digest, image, push},
     },
-    requests::{self, find},
-    state::{Change, ObjectId, State, Transaction},
+    queries::{
+        find,
+        ownership::{is_own, is_own_volume},
+    },
+    requests,
+    state::{
+        Change, ObjectId, State, Transaction,
+        records::{
+            project_archives::{self, used_by},
+            volumes::Contents,
+        },
+    },
     testing::{ServiceBuilder, TestHarness, network_spec, node, route, service, stack},
-    volumes::{self, Contents, Observation},
+    volumes::{self, Observation},
 };
 use proto::model::{
     Content, Id, MountKind, NetworkSpec, NodeId, PayloadKind, PayloadSpec, RegistryLogin, Route, RouteTls,
@@ -139,7 +149,7 @@ fn references(state: &State, kind: Kind, by: By, stack: &str) -> Vec<String> {
         Kind::BuiltImage => of_image(format!("shoal.internal/{stack}/web")),
         Kind::ExternalImage => of_image(format!("registry.test/{stack}")),
         Kind::ProjectFiles => match by {
-            By::Name => vec![project_files::repository(stack)],
+            By::Name => vec![project_archives::repository(stack)],
             By::Digest => vec![id],
             By::Id | By::IdPrefix | By::Template | By::FreeName => Vec::new(),
         },
@@ -238,8 +248,7 @@ fn attempts(
             let mounts_as = |stack: &str| {
                 let builder = service("new").of_stack(stack).mount(mount.clone());
                 let spec = builder.clone().build();
-                let is_found =
-                    project_files::used_by(&spec).any(|name| state.catalog().resolve(&name).is_some());
+                let is_found = used_by(&spec).any(|name| state.catalog().resolve(&name).is_some());
                 is_found && runs(builder)
             };
             vec![("mount", STACKS.into_iter().any(mounts_as))]

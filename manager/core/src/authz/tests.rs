@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::{
-    cluster::replacement::ELIGIBLE,
+    queries::ownership::{is_own_volume, named_volume},
+    replacement::ELIGIBLE,
     requests::{node, service::create},
     state::Transaction,
     testing::{ServiceBuilder, TestHarness, macvlan_in, network_spec, node as a_node, service, stack},
@@ -177,7 +178,7 @@ fn what_takes_an_admin_to_make_takes_one_to_use() {
 
     let volumes = |spec: &ServiceSpec| {
         let mounts = &spec.task.container.mounts;
-        mounts.iter().map(|mount| volumes::named(mount).unwrap().1.folder_only).collect::<Vec<_>>()
+        mounts.iter().map(|mount| named_volume(mount).unwrap().1.folder_only).collect::<Vec<_>>()
     };
     let by_name = || MountKind::Volume { name: Some("host".into()), options: VolumeOptions::default() };
     let mut made = service("web").mount(by_name()).build();

@@ -1,13 +1,19 @@
 //! What a service or network has that whoever asks for it may not have themselves.
 
-use super::{images, is_own, volumes};
+use super::images;
 use crate::{
-    routes::{self, Owner},
-    state::{ObjectId, State},
+    queries::ownership::{filled, is_own, named_volume},
+    state::{
+        ObjectId, State,
+        invariants::{
+            route_ownership::{Owner, is_shared, wildcard_holders},
+            route_secrets::secrets_of,
+        },
+    },
 };
 use proto::model::{
     Autoscale, HostPattern, Mount, MountKind, NetworkId, NetworkKind, NetworkSpec, ServiceSpec, Task,
-    TaskNetwork, Template, TemplateField, User,
+    TaskNetwork, User,
     confinement::Seccomp,
     log::{LogAddress, LogConfig},
     stack::stack_of,
@@ -58,11 +64,11 @@ impl Uses {
         }
         let networks = spec.task.attachments.iter().map(|it| ObjectId::Network(it.network));
         let payloads = container.payloads().map(|(_, used)| ObjectId::Payload(used.payload));
-        let of_routes = routes::secrets_of(state, spec).map(|secret| ObjectId::Payload(secret.id));
+        let of_routes = secrets_of(state, spec).map(|secret| ObjectId::Payload(secret.id));
         let others =
             networks.chain(payloads).chain(of_routes).filter(|&object| !is_own(person, state, object));
         // The label would make another stack the owner of a new volume.
-        let volumes = container.mounts.iter().filter_map(volumes::named).filter_map(|(name, options)| {
+        let volumes = container.mounts.iter().filter_map(named_volume).filter_map(|(name, options)| {
             let stack = stack_of(&options.labels).filter(|stack| !person.has_stack(stack))?;
             Some(format!("volume {name} (it has the label of stack {stack})"))
         });
@@ -83,24 +89,14 @@ fn hosts_under_other_wildcards(person: &User, state: &State, spec: &ServiceSpec)
     if spec.routes.is_empty() {
         return Vec::new();
     }
-    let mut others = routes::wildcard_holders(state);
+    let mut others = wildcard_holders(state);
     others.retain(|(_, owner)| !matches!(owner, Owner::Stack(stack) if person.has_stack(stack)));
-    let hosts = spec.routes.iter().map(|route| &route.host).filter(|host| !routes::is_shared(state, host));
+    let hosts = spec.routes.iter().map(|route| &route.host).filter(|host| !is_shared(state, host));
     let described = hosts.filter_map(|host| {
         let wildcard = host.wildcard().filter(|wildcard| others.iter().any(|(held, _)| *held == wildcard))?;
         Some(format!("host {host} (it is under another owner's wildcard {wildcard})"))
     });
     described.collect()
-}
-
-/// A text of a service's mounts with what the service itself says in it: by another label they show something else.
-pub(super) fn filled(text: &str, spec: &ServiceSpec) -> String {
-    let value = |field: &TemplateField| match field {
-        TemplateField::ServiceName => spec.name.to_string(),
-        TemplateField::ServiceLabel(name) => spec.labels.get(name).cloned().unwrap_or_default(),
-        other => format!("{{{{{other}}}}}"),
-    };
-    text.parse::<Template>().map_or_else(|_| text.to_owned(), |template| template.fill(value))
 }
 
 /// What a network has.
@@ -137,7 +133,7 @@ fn reaching_mount(mount: &Mount) -> Option<String> {
             }
             // What it is on the nodes only they know.
             (None, None) => {
-                volumes::named(mount).filter(|(_, options)| !options.folder_only).map(|(name, _)| {
+                named_volume(mount).filter(|(_, options)| !options.folder_only).map(|(name, _)| {
                     format!("--mount type=volume,source={name}, which may be backed by a host path")
                 })
             }

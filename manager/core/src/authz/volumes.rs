@@ -4,6 +4,7 @@
 //! any folder, disk or server that an admin has chosen. Its name alone must not lead others there. So services remember which
 //! volumes they were given by whom nodes' files are not open to; nodes let them have such a volume only if it is a folder of its own.
 
+use crate::queries::ownership::named_volume;
 use proto::model::{Mount, MountKind, ServiceSpec, User, UserRole, VolumeOptions};
 
 /// Notes of each volume that a spec names whether it has to be a folder of its own. That is not up to the request: what the
@@ -12,17 +13,9 @@ pub fn note_volumes(spec: &mut ServiceSpec, before: Option<&ServiceSpec>, person
     let is_bound = person.is_some_and(|person| person.level < UserRole::Admin);
     for mount in &mut spec.task.container.mounts {
         let Some((name, options)) = named_mut(mount) else { continue };
-        let known = before.into_iter().flat_map(|spec| &spec.task.container.mounts).filter_map(named);
+        let known = before.into_iter().flat_map(|spec| &spec.task.container.mounts).filter_map(named_volume);
         let known = known.filter(|(known, _)| *known == name).map(|(_, options)| options.folder_only);
         options.folder_only = known.min().unwrap_or(is_bound);
-    }
-}
-
-/// The volume that a mount names, with what is said of it.
-pub(super) fn named(mount: &Mount) -> Option<(&str, &VolumeOptions)> {
-    match &mount.kind {
-        MountKind::Volume { name: Some(name), options } => Some((name, options)),
-        _ => None,
     }
 }
 

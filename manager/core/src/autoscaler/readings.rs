@@ -1,7 +1,7 @@
 //! What is known of each task's use, by what its node told last.
 
 use super::{Connections, Reading, Requests};
-use crate::{orchestrator::budget::serves, state::State};
+use crate::{queries::budget::serves, state::State};
 use proto::model::{Service, Task, TaskId, Timestamp};
 use std::{collections::BTreeMap, time::Duration};
 

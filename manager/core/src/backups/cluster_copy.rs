@@ -115,7 +115,8 @@ pub fn expired(mut copies: Vec<ResticSnapshot>, kept: usize) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::{
-        backups::{BackupChange, recovery::tests::target, transaction},
+        backups::{recovery::tests::target, transaction},
+        state::records::backups::BackupChange,
         testing::{TestHarness, service},
     };
 

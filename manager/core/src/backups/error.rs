@@ -1,7 +1,7 @@
 //! Why a request or a transition is rejected.
 
-use super::{Busy, plan::NAME_BYTES_MAX};
-use crate::requests::find::FindError;
+use super::plan::NAME_BYTES_MAX;
+use crate::queries::{backups::Busy, find::FindError};
 use proto::model::{Name, volume_backup::BackupPolicyError};
 
 /// Why a request or a transition is rejected. The fields are the names that the message shows.

@@ -1,22 +1,21 @@
-//! Holds: stopping the tasks of an operation's volumes, keeping their replacements pending, and ending a hold that is stuck.
+//! Holds: stopping the tasks of an operation's volumes, and ending a hold that is stuck.
 
-use super::{
-    BackupError, Operation, OperationKind, Phase, VolumeBackups, finish,
-    mounts::{Mounter, tasks_using},
-    phases::awaits_retirement,
-    select::{hostname, is_ready},
-};
+use super::{BackupError, finish, mounts::tasks_using, phases::awaits_retirement, select::is_ready};
 use crate::{
     Decision,
     decision::unchanged,
-    liveness::Liveness,
     moment::Moment,
-    orchestrator::{
-        handover::OLD_TASK_WAIT,
-        is_lost, replace,
-        slots::{SlotTasks, is_live},
+    orchestrator::{handover::OLD_TASK_WAIT, replace},
+    queries::{contacts::Liveness, slots::SlotTasks},
+    state::{
+        Change, State,
+        derived::{
+            nodes::hostname,
+            tasks::{is_live, is_lost},
+        },
+        invariants::holds::is_holding,
+        records::backups::{Operation, OperationKind, Phase},
     },
-    state::{Change, State},
 };
 use proto::model::{IdSource, NodeId, RolloutOrder, Task, Timestamp, container::STOP_GRACE_PERIOD};
 use std::{collections::BTreeSet, time::Duration};
@@ -25,41 +24,6 @@ use std::{collections::BTreeSet, time::Duration};
 const FINAL_PASS_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 /// The limit of a commit or a retirement, which only rename directories.
 const RENAME_TIMEOUT: Duration = Duration::from_secs(600);
-
-/// An operation is using a volume.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a {kind} operation on volume {volume} is in progress: retry when it has finished")]
-pub struct Busy {
-    kind: &'static str,
-    volume: String,
-}
-
-impl Busy {
-    pub(super) fn of(operation: &Operation) -> Self {
-        Self { kind: operation.kind.name(), volume: Vec::from_iter(operation.names()).join(", ") }
-    }
-}
-
-/// Checks that no operation reads or replaces a volume.
-pub fn check_idle(state: &State, name: &str) -> Result<(), Busy> {
-    let found =
-        state.backups().active().find(|it| it.kind.touches_volumes() && it.names().any(|busy| busy == name));
-    found.map_or(Ok(()), |operation| Err(Busy::of(operation)))
-}
-
-impl VolumeBackups {
-    /// Returns false if [`pending_reason`] is `None` for every task.
-    pub(crate) fn may_hold_tasks(&self) -> bool {
-        self.holds_services
-            || !self.awaiting_restore.is_empty()
-            || self.retirements.iter().any(|it| it.renamed_at.is_none())
-            || self.active().any(is_holding)
-    }
-}
-
-fn is_holding(operation: &Operation) -> bool {
-    matches!(operation.phase, Phase::Stopping | Phase::Switching)
-}
 
 /// Returns the tasks that must stop for an operation, with duplicates.
 pub(super) fn held_tasks<'a>(state: &'a State, operation: &Operation) -> Vec<&'a Task> {
@@ -80,50 +44,6 @@ pub fn has_stopped(state: &State, operation: &Operation) -> bool {
     is_holding(operation)
         && lost_node(state, operation).is_none()
         && held_tasks(state, operation).into_iter().all(is_given_up)
-}
-
-/// Returns why a task may not be assigned now, to `node` if that is chosen already.
-///
-/// This also runs when an assignment is applied, so it belongs to the feature level.
-pub(crate) fn pending_reason(state: &State, task: &Task, node: Option<NodeId>) -> Option<String> {
-    let backups = state.backups();
-    if backups.holds_services && !task.preflight {
-        return Some(
-            "services are on hold after a restore: start them with `shoal swarm backup resume --services`"
-                .to_owned(),
-        );
-    }
-    if task.spec.task.container.mounts.is_empty() || task.preflight {
-        return None;
-    }
-    let mounts = |name: &str, node: NodeId| Mounter::of(state, task, node).mounts(name);
-    let home = || task.node.or_else(|| state.homes_of(&task.spec, task.slot).next().map(|(_, node)| node));
-    // A slot that is bound to another node has its own copy.
-    let needs = |name: &str, on: NodeId| {
-        mounts(name, on) && (node == Some(on) || home().is_none_or(|home| home == on))
-    };
-    for operation in backups.active().filter(|it| is_holding(it)) {
-        let mut names = operation.volumes.iter().map(|volume| operation.target_name(volume));
-        if let Some(name) = names.find(|name| needs(name, operation.source) || needs(name, operation.target))
-        {
-            return Some(format!("waiting for the {} of volume {name}", operation.kind.name()));
-        }
-    }
-    let mut awaited = backups.awaiting_restore.iter().filter_map(|&id| backups.set(id));
-    // A global task's node may be the one that gets the volume.
-    let awaits = |name: &str, on: NodeId| needs(name, on) || (task.node.is_some() && mounts(name, on));
-    if let Some(set) = awaited.find(|set| awaits(&set.name, set.node)) {
-        return Some(format!("waiting for the restore of volume {} from the bucket", set.name));
-    }
-    let old = backups
-        .retirements
-        .iter()
-        .find(|it| it.renamed_at.is_none() && node == Some(it.node) && mounts(&it.name, it.node))?;
-    Some(format!(
-        "waiting for node {} to rename its old copy of volume {}",
-        hostname(state, old.node),
-        old.name
-    ))
 }
 
 /// Fails the operations that cannot continue, and replaces the tasks of held volumes. That counts as no restart.

@@ -1,11 +1,10 @@
 //! The rules of volume snapshots, restores and moves.
 //!
-//! The leader runs the steps of an [`Operation`] on nodes, and commits the transactions that these functions return. A transaction
+//! The leader runs the steps of an operation on nodes, and commits the transactions that these functions return. A transaction
 //! that is rejected as stale must be built again from the current state.
 //!
 //! | Module | Subject |
 //! | --- | --- |
-//! | `record` | the stored types |
 //! | `error` | why a request or a transition is rejected |
 //! | `policy` | setting policies, and the one in effect |
 //! | `mounts` | the tasks and slots that mount a copy |
@@ -16,7 +15,7 @@
 //! | `repositories` | choosing holders and sources, and recording their contents |
 //! | `retention` | which snapshots expire |
 //! | `phases` | transitions, cancellation and failure |
-//! | `holds` | stopping tasks, and keeping their replacements pending |
+//! | `holds` | stopping the tasks of an operation's volumes |
 //! | `switch` | the switch to new data, and the retirement of old copies |
 //! | [`cluster_copy`] | when the cluster state is copied to the bucket |
 //! | [`recovery`] | restoring the whole cluster from the bucket |
@@ -29,7 +28,6 @@ mod mounts;
 mod phases;
 mod plan;
 mod policy;
-mod record;
 pub mod recovery;
 mod relocation;
 mod repositories;
@@ -43,28 +41,23 @@ mod switch;
 mod tests;
 
 pub use error::{BackupError, ErrorKind};
-pub use holds::{Busy, check_idle, has_stopped};
-pub(crate) use holds::{decide, pending_reason};
+pub(crate) use holds::decide;
+pub use holds::has_stopped;
 pub use mounts::command_task;
 pub use phases::{
     abandon_operations, advance, cancel, finish, may_begin, needs_after_hook, record_discarded,
 };
 pub use plan::{Planned, start};
 pub use policy::{declare_policies, policy_of, set_policy};
-pub use record::{
-    BackupChange, BackupSet, ClusterCopy, Location, Operation, OperationId, OperationKind, OperationVolume,
-    Phase, Retirement, SetId, Snapshot, StoredPolicy, VolumeBackups,
-};
 pub use repositories::{destinations, maintainable, sources, update_set};
 pub use retention::expired;
 pub use runners::runners;
 pub use schedule::{Due, check_part, next_due};
-pub(crate) use select::is_restorable;
 pub use select::{find_operation, find_snapshot};
 pub use status::{describe, list};
 pub use switch::{due_retirements, record_removed, record_renamed, replaced_name, switch};
 
-use crate::state::{Change, Transaction};
+use crate::state::{Change, Transaction, records::backups::BackupChange};
 
 /// Returns the transaction of some changes, which is empty without any.
 pub fn transaction(changes: Vec<BackupChange>) -> Transaction {

@@ -1,67 +1,17 @@
 //! The tasks and slots that mount a node's copy of a volume.
 
 use super::BackupError;
-use crate::{
-    orchestrator::{
-        runs,
-        slots::{holds_node, is_live},
+use crate::state::{
+    State,
+    derived::{
+        tasks::{holds_node, is_live, runs},
         volume_binding::kept,
     },
-    state::State,
-    volumes::{Owner, named_sources},
+    invariants::holds::Mounter,
+    records::volumes::Owner,
 };
-use proto::model::{
-    BackupMode, BackupPolicy, Mount, NodeId, ServiceMode, ServiceSpec, SlotKey, Task, TaskId, Template,
-    TemplateField, stack::stack_of,
-};
+use proto::model::{BackupMode, BackupPolicy, NodeId, Task, TaskId, stack::stack_of};
 use std::collections::BTreeSet;
-
-/// A slot of a service on a node.
-#[derive(Clone, Copy)]
-pub(super) struct Mounter<'a> {
-    pub state: &'a State,
-    pub spec: &'a ServiceSpec,
-    pub slot: SlotKey,
-    pub node: NodeId,
-}
-
-impl<'a> Mounter<'a> {
-    pub fn of(state: &'a State, task: &'a Task, node: NodeId) -> Self {
-        Self { state, spec: &task.spec, slot: task.slot, node }
-    }
-
-    /// Expands a volume's name, except for the fields that differ between the slot's tasks.
-    pub fn expand(self, source: &str) -> String {
-        if !Template::is_in(source) {
-            return source.to_owned();
-        }
-        let node = self.state.node(self.node).and_then(|node| node.description.as_ref());
-        let known = |field: &TemplateField| match field {
-            TemplateField::ServiceId => self.state.service_named(&self.spec.name).map(|it| it.id.to_string()),
-            TemplateField::ServiceName => Some(self.spec.name.to_string()),
-            TemplateField::ServiceLabel(name) => {
-                Some(self.spec.labels.get(name).cloned().unwrap_or_default())
-            }
-            TemplateField::NodeId => Some(self.node.to_string()),
-            TemplateField::NodeHostname => node.map(|it| it.hostname.clone()),
-            TemplateField::NodeOs => node.map(|it| it.os.clone()),
-            TemplateField::NodeArch => node.map(|it| it.arch.clone()),
-            TemplateField::TaskSlot => Some(self.slot.to_string()),
-            TemplateField::TaskId | TemplateField::TaskName => None,
-        };
-        let value = |field: &TemplateField| known(field).unwrap_or_else(|| format!("{{{{{field}}}}}"));
-        source.parse::<Template>().map_or_else(|_| source.to_owned(), |template| template.fill(value))
-    }
-
-    /// Returns its mounts of a volume, each with the name in the spec.
-    pub fn mounts_of(self, name: &str) -> impl Iterator<Item = (&'a str, &'a Mount)> {
-        named_sources(self.spec).filter(move |(source, _)| self.expand(source) == name)
-    }
-
-    pub fn mounts(self, name: &str) -> bool {
-        self.mounts_of(name).next().is_some()
-    }
-}
 
 /// Returns the tasks that may have a container on a copy. Preflight tasks never start one.
 pub(super) fn tasks_using<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<&'a Task> {
@@ -77,21 +27,6 @@ pub(super) fn mounters<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<Mo
     });
     let running = tasks_using(state, name, node).into_iter().filter(|task| is_live(task));
     bound.chain(running.map(|task| Mounter::of(state, task, node))).collect()
-}
-
-/// Returns the global services whose task on a node would mount a volume, regardless of their constraints.
-pub(super) fn global_mounters<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<Mounter<'a>> {
-    state
-        .services()
-        .filter(|service| matches!(service.spec.mode, ServiceMode::Global))
-        .map(|service| Mounter { state, spec: &service.spec, slot: SlotKey::Node(node), node })
-        .filter(|it| it.mounts(name))
-        .collect()
-}
-
-/// Returns whether a copy belongs to its node: a global service mounts it, and no replica is bound to it.
-pub(super) fn is_per_node(state: &State, name: &str, node: NodeId) -> bool {
-    state.bound_to(name, node).next().is_none() && !global_mounters(state, name, node).is_empty()
 }
 
 /// Returns the sorted names of the services of some slots.

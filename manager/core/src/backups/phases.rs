@@ -3,12 +3,12 @@
 //! Until the switch is committed, the bindings name the source, so a failure only has to end the hold.
 
 use super::{
-    BackupChange, BackupError, Operation, OperationId, OperationKind, Phase, Retirement, has_stopped,
-    holds::held_tasks, policy_of, relocation, switch::retirement, transaction,
+    BackupError, has_stopped, holds::held_tasks, policy_of, relocation, switch::retirement, transaction,
 };
-use crate::{
-    orchestrator::is_lost,
-    state::{State, Transaction},
+use crate::state::{
+    State, Transaction,
+    derived::tasks::is_lost,
+    records::backups::{BackupChange, Operation, OperationId, OperationKind, Phase, Retirement},
 };
 use proto::model::{BackupMode, Timestamp};
 

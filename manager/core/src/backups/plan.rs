@@ -1,22 +1,29 @@
 //! Validates and plans the operations that users request.
 
 use super::{
-    BackupChange, BackupError, BackupSet, Busy, Operation, OperationKind, OperationVolume, Phase, Snapshot,
-    command_task, maintainable,
-    mounts::{is_per_node, mounters, service_names},
+    BackupError, command_task, maintainable,
+    mounts::{mounters, service_names},
     policy::placement_warning,
     policy_of, relocation,
     repositories::describe_location,
     select::{
-        by_prefix, check_access, check_level, check_node, copy_of, find_copy, find_set, find_snapshot,
-        hostname, is_ready, owns, set_of,
+        by_prefix, check_access, check_level, check_node, find_copy, find_set, find_snapshot, is_ready, owns,
     },
     sources, transaction,
 };
 use crate::{
-    requests::find,
-    state::{State, Transaction},
-    volumes::{VolumeRecord, named_sources},
+    queries::{
+        backups::{Busy, copy_of, is_per_node, set_of},
+        find,
+    },
+    state::{
+        State, Transaction,
+        derived::{claims::named_sources, nodes::hostname},
+        records::{
+            backups::{BackupChange, BackupSet, Operation, OperationKind, OperationVolume, Phase, Snapshot},
+            volumes::VolumeRecord,
+        },
+    },
 };
 use proto::{
     model::{

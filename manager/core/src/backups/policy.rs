@@ -1,17 +1,25 @@
 //! Setting backup policies, and finding the one in effect.
 
 use super::{
-    BackupChange, BackupError, StoredPolicy,
+    BackupError,
     mounts::{keeps_data, mounters},
     plan::check_name,
     select::{check_access, check_level, check_node},
     transaction,
 };
 use crate::{
-    authz::mounting_stacks,
-    orchestrator::volume_binding::is_of_one_task,
-    state::{State, Transaction},
-    volumes::{Contents, Owner, Status, is_host_path, named_sources},
+    queries::ownership::mounting_stacks,
+    state::{
+        State, Transaction,
+        derived::{
+            claims::{is_host_path, named_sources},
+            volume_binding::is_of_one_task,
+        },
+        records::{
+            backups::{BackupChange, StoredPolicy},
+            volumes::{Contents, Owner, Status},
+        },
+    },
 };
 use proto::model::{
     BackupPolicy, MountKind, NodeId, StackSpec, Template, Timestamp, User, UserRole, stack::stack_of,

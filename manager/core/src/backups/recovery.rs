@@ -1,17 +1,23 @@
 //! A restore of the whole cluster from the bucket: the state that it starts with, and the automatic restore of its volumes.
 
-use super::{
-    BackupChange, BackupError, BackupSet, ClusterCopy, Location, Operation, SetId,
-    mounts::{global_mounters, is_per_node},
-    select::copy_of,
-    start, transaction, update_set,
-};
+use super::{BackupError, start, transaction, update_set};
 use crate::{
-    cluster::membership,
-    orchestrator::{placement, takes_tasks},
-    state::{Change, Refusal, State, Transaction},
+    node_removal,
+    orchestrator::takes_tasks,
+    queries::{
+        backups::{copy_of, global_mounters, is_per_node},
+        placement,
+    },
+    state::{
+        Change, Refusal, State, Transaction,
+        derived::claims::{claims, describe},
+        records::{
+            backups::{BackupChange, BackupSet, ClusterCopy, Location, Operation, SetId},
+            volumes::{Contents, Status, VolumeChange, VolumeRecord},
+        },
+    },
     updater::preflight::TrialIds,
-    volumes::{Contents, Status, VolumeChange, VolumeRecord, claims, describe, users},
+    volumes::users,
 };
 use proto::{
     model::{BackupMode, BackupTarget, IdSource, NodeId, Timestamp},
@@ -76,7 +82,7 @@ pub fn prepare(state: &mut State, recovery: &Recovery, now: Timestamp) -> Result
         }
     }
     for node in before.nodes() {
-        for removal in membership::removal(state, node, now) {
+        for removal in node_removal::removal(state, node, now) {
             state.apply(&removal)?;
         }
     }

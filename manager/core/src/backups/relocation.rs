@@ -1,23 +1,29 @@
 //! Which volumes change nodes together, and which node can take them and their services.
 
-use super::{
-    BackupError, Operation,
-    mounts::{Mounter, mounters},
-    select::{check_node, hostname},
-    switch::volume_changes,
-};
+use super::{BackupError, mounts::mounters, select::check_node, switch::volume_changes};
 use crate::{
-    liveness::{Contact, Liveness},
-    orchestrator::{
-        new_task, placement,
-        slots::is_live,
-        takes_tasks,
-        volume_binding::{kept, kept_volumes},
+    orchestrator::{new_task, takes_tasks},
+    queries::{
+        contacts::{Contact, Liveness},
+        dependencies, placement,
     },
-    scheduler, stacks,
-    state::{Change, NewTask, State, Transaction},
+    scheduler,
+    state::{
+        Change, NewTask, State, Transaction,
+        derived::{
+            claims::{claims, is_host_path, mounted_name},
+            nodes::hostname,
+            tasks::is_live,
+            volume_binding::{kept, kept_volumes},
+        },
+        invariants::holds::Mounter,
+        records::{
+            backups::Operation,
+            volumes::{Contents, Owner, VolumeRecord},
+        },
+    },
     updater::preflight::TrialIds,
-    volumes::{Contents, Owner, VolumeRecord, claims, is_host_path, mounted_name, stand_ins},
+    volumes::stand_ins,
 };
 use proto::model::{DesiredState, NodeId, ServiceId, SlotKey, TaskState, TaskStatus, Timestamp};
 use std::{collections::BTreeSet, sync::Arc};
@@ -157,7 +163,7 @@ fn check_slot(mounter: Mounter<'_>, name: &str, target: NodeId) -> Result<(), Ba
 
 /// Schedules the replacements of all affected tasks on a copy of the state in which the switch has happened.
 fn try_scheduling(state: &State, operation: &Operation, now: Timestamp) -> Result<(), BackupError> {
-    let waiting = stacks::waiting(state);
+    let waiting = dependencies::waiting(state);
     let slots: BTreeSet<(ServiceId, SlotKey)> = moved_slots(state, operation)
         .iter()
         .filter_map(|it| Some((state.service_named(&it.spec.name)?.id, it.slot)))

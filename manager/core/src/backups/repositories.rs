@@ -1,13 +1,17 @@
 //! Chooses the repositories to write and read, and records what they contain.
 
 use super::{
-    BackupChange, BackupSet, Location, SetId, Snapshot, policy_of,
-    select::{check_node, hostname, is_ready},
+    policy_of,
+    select::{check_node, is_ready},
     transaction,
 };
 use crate::{
-    orchestrator::placement,
-    state::{State, Transaction},
+    queries::placement,
+    state::{
+        State, Transaction,
+        derived::nodes::hostname,
+        records::backups::{BackupChange, BackupSet, Location, SetId, Snapshot},
+    },
 };
 use proto::{
     model::{Availability, BackupMode, NodeId, Timestamp, volume_backup::DEFAULT_COPIES},

@@ -3,8 +3,11 @@
 //! Within a policy's `keep`, a repository retains the newest snapshot of each hour for a day, of each day for a year, and of each
 //! week after that. The newest three never expire.
 
-use super::{BackupSet, Location, Snapshot, destinations, policy_of, repositories::is_reachable};
-use crate::state::State;
+use super::{destinations, policy_of, repositories::is_reachable};
+use crate::state::{
+    State,
+    records::backups::{BackupSet, Location, Snapshot},
+};
 use proto::model::{BackupMode, Timestamp};
 use std::{collections::BTreeSet, time::Duration};
 

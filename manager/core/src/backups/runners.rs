@@ -1,10 +1,13 @@
 //! The nodes that would run restic for a new policy.
 
-use super::{BackupChange, select::check_node};
+use super::select::check_node;
 use crate::{
-    orchestrator::placement::first_unmet,
-    state::{Change, State, Transaction},
-    volumes::{Status, claims, is_host_path},
+    queries::placement::first_unmet,
+    state::{
+        Change, State, Transaction,
+        derived::claims::{claims, is_host_path},
+        records::{backups::BackupChange, volumes::Status},
+    },
 };
 use proto::model::{Availability, NodeId};
 use std::collections::BTreeSet;

@@ -1,16 +1,22 @@
 //! Which snapshots and maintenance are due.
 
 use super::{
-    BackupSet, Operation, expired, maintainable,
+    expired, maintainable,
     mounts::mounters,
     plan::{Planner, captured_with},
     policy_of,
     retention::{DAY, HOUR},
-    select::{check_node, set_of},
+    select::check_node,
 };
 use crate::{
-    state::{State, Transaction},
-    volumes::{Status, VolumeRecord},
+    queries::backups::set_of,
+    state::{
+        State, Transaction,
+        records::{
+            backups::{BackupSet, Operation},
+            volumes::{Status, VolumeRecord},
+        },
+    },
 };
 use proto::model::{BackupMode, BackupPolicy, IdSource, Timestamp};
 use std::time::Duration;

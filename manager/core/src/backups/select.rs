@@ -1,18 +1,19 @@
 //! Finds the volumes, snapshots and operations that a request names, among those that its user may reach.
 
-use super::{
-    BackupError, BackupSet, Operation, Snapshot,
-    mounts::{is_per_node, mounters},
-    sources,
-};
+use super::{BackupError, mounts::mounters, sources};
 use crate::{
-    authz::is_own_volume,
-    requests::find,
-    state::State,
-    volumes::{Contents, Owner, Status, VolumeRecord},
+    queries::{backups::copy_of, find, ownership::is_own_volume},
+    state::{
+        State,
+        derived::nodes::hostname,
+        records::{
+            backups::{BackupSet, Operation, Snapshot},
+            volumes::{Contents, Owner, Status, VolumeRecord},
+        },
+    },
 };
 use proto::{
-    model::{BackupMode, NodeId, NodeState, User},
+    model::{NodeId, NodeState, User},
     wire,
 };
 
@@ -32,13 +33,6 @@ pub(super) fn is_ready(state: &State, node: NodeId) -> bool {
     state.node(node).is_some_and(|node| node.status.state == NodeState::Ready)
 }
 
-/// Returns the hostname of a node, which may have been removed, or else its ID.
-pub(super) fn hostname(state: &State, node: NodeId) -> String {
-    let current = state.node(node).and_then(|node| node.description.as_ref()).map(|it| &it.hostname);
-    let recorded = || state.volumes().find(|copy| copy.node == node).map(|copy| &copy.hostname);
-    current.or_else(recorded).filter(|name| !name.is_empty()).cloned().unwrap_or_else(|| node.to_string())
-}
-
 pub(super) fn check_access(state: &State, user: Option<&User>, volume: &str) -> Result<(), BackupError> {
     if user.is_none_or(|user| is_own_volume(user, state, volume)) {
         Ok(())
@@ -52,35 +46,6 @@ pub(super) fn owns(user: Option<&User>, owner: &Owner) -> bool {
     user.is_none_or(|user| {
         user.stacks.is_empty() || matches!(owner, Owner::Stack(stack) if user.has_stack(stack))
     })
-}
-
-/// Returns the copy that a set backs up. If the one on its node is gone, that is the only successor without a set of its own.
-pub(super) fn copy_of<'a>(state: &'a State, set: &BackupSet) -> Option<&'a VolumeRecord> {
-    let mut copies: Vec<&VolumeRecord> = state
-        .volumes_named(&set.name)
-        .filter(|copy| copy.owner == set.owner && copy.status != Status::Abandoned)
-        .collect();
-    if let Some(own) = copies.iter().copied().find(|copy| copy.node == set.node) {
-        return Some(own);
-    }
-    copies.retain(|copy| {
-        copy.status != Status::Unused && state.backups().sets_named(&set.name).all(|it| it.node != copy.node)
-    });
-    // A global task's new volume does not continue the data of another node.
-    copies.pop().filter(|copy| copies.is_empty() && !is_per_node(state, &copy.name, copy.node))
-}
-
-/// Returns the set that receives a copy's snapshots.
-pub(super) fn set_of<'a>(state: &'a State, copy: &VolumeRecord) -> Option<&'a BackupSet> {
-    let sets = state.backups().sets_named(&copy.name);
-    sets.filter(|set| copy_of(state, set).is_some_and(|it| it.node == copy.node))
-        .max_by_key(|set| set.attempted_at)
-}
-
-/// Returns whether a node's copy has a snapshot of its files.
-pub(crate) fn is_restorable(state: &State, name: &str, node: NodeId) -> bool {
-    let set = state.volume(name, node).and_then(|copy| set_of(state, copy));
-    set.is_some_and(|set| set.snapshots.iter().any(|it| it.mode != BackupMode::Dump && set.is_good(it)))
 }
 
 /// Returns whether `wanted` is empty, or names a node that may have been removed.

@@ -1,15 +1,23 @@
 //! The listing of volumes with their backups, and which of those are late.
 
 use super::{
-    BackupSet, Location, Operation, Phase, Snapshot, StoredPolicy, destinations,
+    destinations,
     mounts::{keeps_data, mounters, service_names},
     policy::stored_policy,
     repositories::describe_location,
-    select::{check_node, hostname, is_ready, may_see, owns, set_of},
+    select::{check_node, is_ready, may_see, owns},
 };
 use crate::{
-    state::State,
-    volumes::{Contents, Owner, Status, VolumeRecord, is_host_path, users},
+    queries::backups::set_of,
+    state::{
+        State,
+        derived::{claims::is_host_path, nodes::hostname},
+        records::{
+            backups::{BackupSet, Location, Operation, Phase, Snapshot, StoredPolicy},
+            volumes::{Contents, Owner, Status, VolumeRecord},
+        },
+    },
+    volumes::users,
 };
 use proto::{
     model::{BackupMode, Timestamp, User},

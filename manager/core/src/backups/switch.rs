@@ -1,15 +1,24 @@
 //! The switch to restored or moved data, and the retirement of the old copies.
 
 use super::{
-    BackupChange, BackupError, Operation, OperationId, OperationKind, OperationVolume, Phase, Retirement,
+    BackupError,
     phases::{end, find},
     retention::DAY,
-    select::{hostname, is_ready},
+    select::is_ready,
     transaction,
 };
 use crate::{
-    state::{Change, Expect, ObjectId, State, Transaction},
-    volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord, check_removal},
+    state::{
+        Change, Expect, ObjectId, State, Transaction,
+        derived::nodes::hostname,
+        records::{
+            backups::{
+                BackupChange, Operation, OperationId, OperationKind, OperationVolume, Phase, Retirement,
+            },
+            volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord},
+        },
+    },
+    volumes::check_removal,
 };
 use proto::model::{NodeId, Timestamp, volume_backup::kept_name};
 

@@ -1,7 +1,7 @@
 //! Selection of the node that builds for a stack.
 
 use crate::{
-    orchestrator::placement::{first_unmet, runs_platform},
+    queries::placement::{first_unmet, runs_platform},
     state::State,
 };
 use proto::model::{Availability, Node, NodeId, NodeState, Platform, Role, cluster::BUILDS_LEVEL};

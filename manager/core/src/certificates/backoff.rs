@@ -1,7 +1,7 @@
 //! The delay after a failed attempt. It is replicated, so a change of leader does not reset it.
 
+use crate::state::records::certificates::Failure;
 use proto::model::Timestamp;
-use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The delays after consecutive rejections, in seconds; the last one repeats. The first is short because the other challenge type
@@ -46,23 +46,6 @@ pub struct FailureCause {
     pub retry_after: Option<Duration>,
     /// Whether the order can no longer yield a certificate. Otherwise the next attempt continues it.
     pub ends_order: bool,
-}
-
-/// Consecutive failures, and the time of the next attempt.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
-    /// The number of failures.
-    pub count: u32,
-    /// The number of those that were failed validations or rejections.
-    pub rejections: u32,
-    /// The last error, as one bounded line.
-    pub error: String,
-    /// The time of the last failure.
-    pub at: Timestamp,
-    /// The time of the next attempt.
-    pub retry_at: Timestamp,
-    /// The [digest of the ACME settings](super::AcmeSettings::digest) that failed; `None` for the internal CA.
-    pub settings: Option<u64>,
 }
 
 impl FailureCause {

@@ -1,7 +1,10 @@
 //! Decides the next step for each host from the state and the time.
 
-use super::{AcmeSettings, HostCertificate, Issuer, Secrets, Source, source, source::hosts};
-use crate::state::{State, Transaction};
+use super::{AcmeSettings, Source, source, source::hosts};
+use crate::state::{
+    State, Transaction,
+    records::certificates::{HostCertificate, Issuer, Secrets},
+};
 use proto::model::{HostPattern, Timestamp};
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,6 +1,7 @@
 //! The renewal time of a certificate: within the CA's suggested window (RFC 9773), else at two thirds of its lifetime.
 
-use super::{Issued, Issuer, Leaf, source::hash};
+use super::source::hash;
+use crate::state::records::certificates::{Issued, Issuer, Leaf};
 use proto::model::{Content, Timestamp};
 use std::time::Duration;
 

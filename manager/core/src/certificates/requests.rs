@@ -1,7 +1,10 @@
 //! Users' requests to renew and remove certificates.
 
-use super::{HostCertificate, Issuer, Source, source, source::terms_accepted};
-use crate::state::{State, Transaction};
+use super::{Source, source, source::terms_accepted};
+use crate::state::{
+    State, Transaction,
+    records::certificates::{HostCertificate, Issuer},
+};
 use proto::model::HostPattern;
 
 /// Error for a request about a certificate.

@@ -1,7 +1,10 @@
 //! The certificate and the challenge that the proxies serve for a host.
 
-use super::{Issued, Secrets, Source, pem, source};
-use crate::state::State;
+use super::{Source, pem, source};
+use crate::state::{
+    State,
+    records::certificates::{Issued, Secrets},
+};
 use proto::model::{Challenge, HostPattern, KeyedChain};
 
 /// Returns the certificate to serve. While a host waits for the first one from a new CA, its previous one is served.

@@ -1,9 +1,10 @@
 //! The source from which each host needs a certificate, and the settings for ordering one.
 
-use super::{AcmeAccount, Issuer};
-use crate::state::State;
-use proto::model::{AcmeSpec, Content, HostPattern, PayloadId, PayloadKind, PayloadName, RouteTls};
-use serde::{Deserialize, Serialize};
+use crate::state::{
+    State,
+    records::certificates::{AcmeAccount, Issuer, SecretVersion, Secrets},
+};
+use proto::model::{AcmeSpec, Content, HostPattern, PayloadKind, PayloadName, RouteTls};
 use sha2::{Digest, Sha256};
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -16,24 +17,6 @@ pub enum Source {
     Secret(Option<Secrets>),
     /// The certificate of this wildcard.
     Wildcard(HostPattern),
-}
-
-/// The secrets with a chain and its key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Secrets {
-    /// The chain.
-    pub chain: SecretVersion,
-    /// The key; `None` if `chain` has it too.
-    pub key: Option<SecretVersion>,
-}
-
-/// One content of a secret.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SecretVersion {
-    /// The secret.
-    pub id: PayloadId,
-    /// The content's number.
-    pub edition: u64,
 }
 
 /// The inputs of requests to the ACME server. They exist only while its terms are accepted.

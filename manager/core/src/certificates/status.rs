@@ -1,10 +1,13 @@
 //! The public facts of certificates, for the API and for metrics.
 
 use super::{
-    AcmeSettings, CertificateError, HostCertificate, Issuer, Source, source,
+    AcmeSettings, CertificateError, Source, source,
     source::{hosts, terms_accepted},
 };
-use crate::state::State;
+use crate::state::{
+    State,
+    records::certificates::{HostCertificate, Issuer},
+};
 use proto::{
     model::{HostPattern, Timestamp},
     wire::{SiteCertificate, site_certificate},

@@ -1,6 +1,8 @@
 //! Certificates and settings for tests. Their keys and chains are placeholders.
 
-use super::{AcmeAccount, HostCertificate, InternalCa, Issued, Issuer, Leaf, Order};
+use crate::state::records::certificates::{
+    AcmeAccount, HostCertificate, InternalCa, Issued, Issuer, Leaf, Order,
+};
 use proto::model::{AcmeSpec, Challenge, ChallengeKind, Content, HostPattern, Timestamp};
 use std::time::Duration;
 

@@ -5,7 +5,10 @@ use super::{
     *,
 };
 use crate::{
-    state::Change,
+    state::{
+        Change,
+        records::certificates::{HostCertificate, Imported, Issuer, TxtRecord},
+    },
     testing::{TestHarness, route, service},
     updater::new_service,
 };

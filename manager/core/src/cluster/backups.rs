@@ -4,9 +4,12 @@
 //! takes no backup with it that the others do not have.
 
 use crate::{
-    backups::{BackupChange, ClusterCopy, transaction},
+    backups::transaction,
     moment::Moment,
-    state::{State, Transaction},
+    state::{
+        State, Transaction,
+        records::backups::{BackupChange, ClusterCopy},
+    },
 };
 use proto::model::{Cluster, Timestamp};
 use std::time::Duration;

@@ -9,7 +9,7 @@ use crate::{
 };
 use proto::model::{
     Cluster, Node, Timestamp,
-    cluster::{FEATURE_LEVEL, REASONS_LEVEL, ROUTE_OPTIONS_LEVEL},
+    cluster::{FEATURE_LEVEL, ROUTE_OPTIONS_LEVEL},
 };
 
 /// Raises the level to what the oldest manager understands.
@@ -30,11 +30,6 @@ pub fn decide(state: &State, now: Timestamp) -> Decision {
         decision.propose(Some(expect), [Change::PutCluster(Box::new(raised))]);
     }
     decision
-}
-
-/// Returns whether the reasons of tasks and rollouts may be stored. An older manager would drop them, and diverge.
-pub fn stores_reasons(state: &State) -> bool {
-    state.cluster().is_some_and(|cluster| cluster.feature_level >= REASONS_LEVEL)
 }
 
 #[cfg(test)]

@@ -4,16 +4,15 @@
 //! are workers from now on, and nobody listens to them as managers any more: some of them may come back. Join tokens of a backup
 //! let nobody in, since nobody knows who has come to have them.
 
-use crate::state::{AuditEvent, Change, State, Transaction};
+use crate::{
+    liveness::CALL_TIME_MAX,
+    state::{AuditEvent, Change, State, Transaction},
+};
 use proto::model::{
     Cluster, Generation, JoinTokens, Node, NodeId, NodeState, NodeStatus, RemovedMember, Role, Timestamp,
     cluster::FEATURE_LEVEL,
 };
-use std::{collections::BTreeMap, time::Duration};
-
-/// How long nodes have to find the one manager before they count as down. A node that knows five managers, of which only the
-/// last is there, tries that one after 52 s.
-pub const CALL_TIME_MAX: Duration = Duration::from_secs(60);
+use std::collections::BTreeMap;
 
 /// Network numbers that are left out: they may have been given out in a time that the state does not know, and nodes may
 /// still have such networks.
@@ -118,6 +117,7 @@ mod tests {
         testing::{TestHarness, node, service},
     };
     use proto::model::{LimitedJoinToken, ManagerStatus, PersonId, TokenDigest, User, UserRole};
+    use std::time::Duration;
 
     /// A cluster of three managers and two workers that runs something, and its managers.
     fn harness() -> (TestHarness, Vec<NodeId>) {

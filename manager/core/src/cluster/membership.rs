@@ -5,15 +5,17 @@
 //! more after that, this mistake included.
 
 use crate::{
-    decision::CHANGES_MAX,
-    liveness,
-    state::{AuditEvent, Change, Expect, ObjectId, State, Transaction},
+    node_removal::{in_parts, orphans},
+    state::{AuditEvent, Change, Expect, ObjectId, State, Transaction, derived::nodes::name_of},
 };
 use proto::model::{Node, NodeId, NodeState, Role, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What is said of a node that has left.
 pub const LEFT: &str = "left the cluster";
+
+/// The label of workers that may become managers.
+pub const MANAGER_LABEL: &str = "shoal.manager";
 
 /// Says why a node's membership can't be changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -56,12 +58,6 @@ pub enum MembershipError {
     /// Nothing is known of its program.
     #[error("node {0} has not registered yet: start shoal on it first")]
     NeverRegistered(String),
-}
-
-/// What people call a node: its host name, or its id before that is known.
-pub(crate) fn name_of(node: &Node) -> String {
-    let hostname = node.description.as_ref().map(|said| said.hostname.clone());
-    hostname.filter(|hostname| !hostname.is_empty()).unwrap_or_else(|| node.id.to_string())
 }
 
 /// Whether a worker may become a manager.
@@ -124,27 +120,6 @@ pub fn departure(state: &State, node: &Node, now: Timestamp) -> Vec<Transaction>
     in_parts(orphans(state, node, "its node left the cluster", now))
 }
 
-/// Removes a node, whose tasks give up what they hold: to be proposed in order.
-pub fn removal(state: &State, node: &Node, now: Timestamp) -> Vec<Transaction> {
-    let mut changes = orphans(state, node, "its node was removed", now);
-    changes.push(Change::DeleteNode(node.id));
-    let mut transactions = in_parts(changes);
-    // Somebody may promote it at the same time.
-    if let Some(first) = transactions.first_mut() {
-        first.expect.push(Expect { object: ObjectId::Node(node.id), version: node.version });
-    }
-    transactions
-}
-
-fn orphans(state: &State, node: &Node, message: &str, now: Timestamp) -> Vec<Change> {
-    let unended = state.tasks_on(node.id).filter(|task| !task.status.state.is_terminal());
-    unended.map(|task| liveness::orphan(task, message, now)).collect()
-}
-
-fn in_parts(changes: Vec<Change>) -> Vec<Transaction> {
-    changes.chunks(CHANGES_MAX).map(|part| Transaction::of(part.to_vec())).collect()
-}
-
 /// The managers that the consensus group is to consist of: raft ids and addresses, by node. A manager
 /// whose agent has not told its address yet is not among them.
 pub fn desired_voters(state: &State) -> BTreeMap<NodeId, (u64, String)> {
@@ -163,9 +138,11 @@ fn managers(state: &State) -> impl Iterator<Item = &Node> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{TestHarness, node, service};
-    use proto::model::TaskState;
-    use proto::model::cluster::FEATURE_LEVEL;
+    use crate::{
+        node_removal::removal,
+        testing::{TestHarness, node, service},
+    };
+    use proto::model::{TaskState, cluster::FEATURE_LEVEL};
 
     fn managers_bench(count: u32) -> (TestHarness, Vec<NodeId>) {
         let mut harness = TestHarness::new();

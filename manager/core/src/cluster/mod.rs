@@ -11,6 +11,5 @@ pub mod latency;
 pub mod membership;
 pub mod raft_watermark;
 pub mod renewal;
-pub mod replacement;
 pub mod root_rotation;
 pub mod signers;

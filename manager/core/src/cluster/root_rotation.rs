@@ -16,11 +16,10 @@ use crate::{
     Decision,
     cluster::{
         backups,
-        force_new_cluster::CALL_TIME_MAX,
         signers::{self, SignersError},
     },
     encryption,
-    liveness::node_as_seen,
+    liveness::{CALL_TIME_MAX, node_as_seen},
     state::{Change, State, Transaction},
 };
 use proto::model::{Cluster, Node, NodeState, NodeStatus, RootRotation, Timestamp};

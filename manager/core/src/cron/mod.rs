@@ -22,20 +22,18 @@
 //!   (`*/30 * * * *`) goes on at its pace through both changes.
 
 mod rule;
-mod start;
 mod superseded;
 mod update;
 
-pub use start::start;
 pub(crate) use update::{keep_suspended, resumed, updated};
 
 use crate::{
     Decision,
     orchestrator::job,
-    reconcile::Scope,
-    state::{Change, Expect, NewRun, ObjectId, State},
+    scope::Scope,
+    state::{Change, Expect, NewRun, ObjectId, State, derived::services::is_under_way},
 };
-use proto::model::{Cron, CronOutcome, CronRun, PreviousSpec, Schedule, Service, Timestamp};
+use proto::model::{Cron, CronOutcome, CronRun, Schedule, Service, Timestamp};
 use std::time::Duration;
 
 /// How often the machine's clock is looked at, should somebody have set it.
@@ -79,18 +77,8 @@ pub fn next_run(service: &Service) -> Option<Timestamp> {
     schedule.next(service.cron.as_ref()?.settled?)
 }
 
-/// What the tasks of a run that is under way are of, if people have given the job another spec since, which is for its next run.
-pub(crate) fn run_spec(service: &Service) -> Option<&PreviousSpec> {
-    let is_of_run = |previous: &&PreviousSpec| previous.task_version == service.task_version;
-    service.previous.as_ref().filter(|_| is_under_way(service)).filter(is_of_run)
-}
-
-fn is_under_way(service: &Service) -> bool {
-    service.job.as_ref().is_some_and(|run| run.end.is_none())
-}
-
 /// The next run, written down beside what became of the one before.
-fn begin(
+pub(crate) fn begin(
     service: &Service,
     schedule: &Schedule,
     cron: &mut Cron,
@@ -116,7 +104,7 @@ fn archive(service: &Service, cron: &mut Cron) {
     }
 }
 
-fn set(service: &Service, cron: Option<Cron>, run: Option<NewRun>) -> Change {
+pub(crate) fn set(service: &Service, cron: Option<Cron>, run: Option<NewRun>) -> Change {
     Change::SetCron { service: service.id, cron: cron.map(Box::new), run }
 }
 

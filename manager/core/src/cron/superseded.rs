@@ -1,7 +1,7 @@
 //! Ends a failing run of an outdated spec, whose retries would otherwise keep the fix from ever running.
 
-use super::{next_run, run_spec};
-use crate::state::State;
+use super::next_run;
+use crate::state::{State, derived::services::run_spec};
 use proto::model::{JobEnd, JobRun, Service, Task, TaskState, Timestamp};
 
 /// After this many consecutive failures in a slot, a running attempt is not waited for.

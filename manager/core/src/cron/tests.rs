@@ -3,6 +3,7 @@
 use super::*;
 use crate::{
     reconcile::Reconciler,
+    requests::job::start,
     testing::{ServiceBuilder, TestHarness, node, service},
 };
 use proto::{
@@ -160,7 +161,7 @@ fn a_job_that_is_resumed_makes_up_for_nothing() {
 
 #[test]
 fn no_run_starts_in_standby() {
-    use crate::backups::{BackupChange, transaction};
+    use crate::{backups::transaction, state::records::backups::BackupChange};
     let (mut harness, id) = hourly(|job| job);
     for is_standby in [true, false] {
         harness.apply(&transaction(vec![BackupChange::SetStandby(is_standby)]));

@@ -1,7 +1,7 @@
 //! What becomes of a job and its runs when a person changes its spec.
 
-use super::{archive, run_spec};
-use crate::orchestrator::job;
+use super::archive;
+use crate::{orchestrator::job, state::derived::services::run_spec};
 use proto::{
     convert::cron_labels::{ENABLE, is_enabled},
     model::{Cron, CronOutcome, CronRun, RolloutState, Schedule, Service, ServiceSpec, Timestamp},

@@ -8,7 +8,7 @@ use crate::{
     dispatch::affected_nodes::News,
     networks::{Table, Tables},
     payloads,
-    state::{Map, State},
+    state::{Map, State, invariants::payloads::wanted_by},
 };
 use proto::model::{
     DesiredState, NetworkId, NetworkUpdate, NodeId, PayloadDelivery, PayloadId, SparseBox, Task,
@@ -118,7 +118,7 @@ impl SentAssignments {
         let full = self.sequence == 0;
         let (networks, remove_networks) = self.tell_networks(tables, node);
         let may_need_others = |id: &TaskId| match state.task(*id) {
-            Some(task) => payloads::of(&task.spec).next().is_some(),
+            Some(task) => crate::state::invariants::payloads::of(&task.spec).next().is_some(),
             None => !self.payloads.is_empty(),
         };
         let (payloads, remove_payloads) =
@@ -162,7 +162,7 @@ impl SentAssignments {
         state: &State,
         tasks: impl Iterator<Item = &'a Arc<Task>>,
     ) -> (Vec<PayloadDelivery>, Vec<(PayloadId, u64)>) {
-        let wanted = payloads::wanted_by(state, tasks);
+        let wanted = wanted_by(state, tasks);
         let gone: Vec<_> = self.payloads.keys().filter(|key| !wanted.contains_key(key)).copied().collect();
         self.payloads.retain(|key, _| wanted.contains_key(key));
         let (mut told, mut bytes) = (Vec::new(), 0);

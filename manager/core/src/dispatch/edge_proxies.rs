@@ -1,6 +1,9 @@
 //! The nodes that have an edge proxy. Only they get the proxies' configuration, and only their reports of requests count.
 
-use crate::{orchestrator::slots::holds_node, routes::edge_service, state::State};
+use crate::state::{
+    State,
+    derived::{edge_service::edge_service, tasks::holds_node},
+};
 use proto::model::{NodeId, NodeState, SlotKey, TaskState};
 use std::collections::BTreeSet;
 

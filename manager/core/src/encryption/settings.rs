@@ -1,9 +1,8 @@
 //! The data path settings of a new or updated cluster, and the nodes that they admit.
 
 use crate::{
-    cluster::membership::name_of,
-    networks::{data_path, ports},
-    state::State,
+    networks::data_path,
+    state::{State, derived::nodes::name_of, invariants::ports},
 };
 use proto::model::{
     Cluster, DataPathSpec, Encryption, EncryptionStage, Node, NodeState, PortProtocol, Timestamp,

@@ -8,7 +8,10 @@ use super::{
     keys::{self, Rejection},
     settings,
 };
-use crate::{cluster::membership::name_of, networks::data_path, state::State};
+use crate::{
+    networks::data_path,
+    state::{State, derived::nodes::name_of},
+};
 use proto::model::{
     Encryption, EncryptionStage, Network, Node, NodeState, Timestamp, TunnelReport, network::IPV6_MTU_MIN,
 };

@@ -2,8 +2,11 @@
 
 use super::{Action, Attributes, ClusterEvent, Kind, named};
 use crate::{
-    certificates::{self, HostCertificate, Issuer, Leaf},
-    state::State,
+    certificates,
+    state::{
+        State,
+        records::certificates::{HostCertificate, Issuer, Leaf},
+    },
 };
 use proto::model::Timestamp;
 use std::sync::Arc;
@@ -99,10 +102,11 @@ mod tests {
     use super::*;
     use crate::{
         certificates::{
-            FailureCause, FailureKind, Imported,
+            FailureCause, FailureKind,
             testing::{acme, host, issued, leaf, order},
         },
         events::between,
+        state::records::certificates::Imported,
         testing::TestHarness,
     };
 

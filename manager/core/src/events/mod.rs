@@ -12,10 +12,7 @@ mod services;
 
 pub use nodes::leader_change;
 
-use crate::{
-    certificates::CertificateId,
-    state::{Event, ObjectId, State},
-};
+use crate::state::{Event, ObjectId, State, records::certificates::CertificateId};
 use proto::model::{Network, Payload, PayloadKind, Task, TaskId};
 use std::{
     collections::{BTreeMap, BTreeSet},

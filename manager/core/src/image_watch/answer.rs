@@ -1,16 +1,17 @@
 //! What comes of what a registry said, for one service after the other.
 
-use super::{FoundImage, Question, by_tag, digest, digest_of, failed_pulls::is_backing_off, name_of};
+use super::{FoundImage, Question, by_tag, failed_pulls::is_backing_off, name_of};
 use crate::{
     decision::unchanged,
+    orchestrator::job::begin_run,
     requests,
     state::{Change, State, Transaction},
+    updater::watched_image::{self, digest, digest_of},
 };
 use proto::{
     convert::split_tag,
     model::{
-        ImageUpdate, ImageWatch, JobRun, Platform, Rollout, RolloutState, Service, ServiceId, ServiceSpec,
-        Timestamp,
+        ImageUpdate, ImageWatch, Platform, Rollout, RolloutState, Service, ServiceId, ServiceSpec, Timestamp,
     },
 };
 
@@ -81,17 +82,6 @@ pub fn decide(
     Some(transaction)
 }
 
-/// Has a run of a job begin that waits for the registry. If that did not tell of the image, people are told why.
-pub(crate) fn begin_run(service: &Service, run: &JobRun, unknown: Option<&str>) -> Vec<Change> {
-    let begun = JobRun { awaits_image: false, ..run.clone() };
-    let told = unknown.map(|reason| {
-        let waits = Some(format!("{reason}: run {} uses the last known image", run.iteration));
-        let watch = ImageWatch { waits, ..service.image_watch.as_deref().cloned().unwrap_or_default() };
-        Change::SetImageWatch { service: service.id, watch: Box::new(watch) }
-    });
-    [Change::SetJobRun { service: service.id, run: begun }].into_iter().chain(told).collect()
-}
-
 fn follow(
     state: &State,
     service: &Service,
@@ -123,7 +113,7 @@ fn follow(
     }
     let rejected = service.image_watch.as_deref().map(|watch| &watch.rejected[..]).unwrap_or_default();
     let offered = [Some(found), answer.present.as_ref()].into_iter().flatten();
-    let mut offered = offered.filter_map(|image| Some((image, super::digest(&image.reference)?)));
+    let mut offered = offered.filter_map(|image| Some((image, watched_image::digest(&image.reference)?)));
     let is_rejected = |digest: &str| rejected.iter().any(|known| known == digest);
     let is_due = |digest: &str| {
         digest_of(&service.spec) != Some(digest)

@@ -6,9 +6,9 @@
 //! and with the spec before to go back to. Two things are different, as nobody watches it:
 //!
 //! * **It goes back by itself.** Where a person's update would pause because too many tasks fail, this one is rolled back
-//!   ([`failure_action`]). Else a service would be left half way at night.
+//!   (`updater::watched_image`). Else a service would be left half way at night.
 //! * **Nothing is tried twice.** A digest that the service went back from, by itself or by a person's wish, is remembered
-//!   beside its spec ([`gone_back`]), so that the next leader knows it too. A newer image is taken, and this one if a person
+//!   beside its spec, so that the next leader knows it too. A newer image is taken, and this one if a person
 //!   asks for it; once it has been rolled out it is as good as any. While the newest tag stands for such a digest, the one that
 //!   the service has is followed. An image that could not be pulled is the exception: it is retried with backoff.
 //!
@@ -26,24 +26,13 @@ mod tag_tests;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use answer::begin_run;
 pub use answer::{RegistryResponse, Said, decide};
 pub use rounds::{Request, Rounds};
 
 use proto::{
     convert::registry_of,
-    model::{
-        FailureAction, ImageWatch, Platform, RegistryLogin, RolloutConfig, RolloutReason, Service,
-        ServiceSpec, TagRange,
-    },
+    model::{Platform, RegistryLogin, Service, ServiceSpec, TagRange},
 };
-use std::time::Duration;
-
-/// How long a run of a job waits for the registry.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
-
-/// The most digests that are remembered of one service.
-const REJECTED_MAX: usize = 10;
 
 /// What registries are asked: once for all services that have the same image, and the same login for its registry.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,43 +74,6 @@ pub struct Look {
     pub present: Option<FoundImage>,
 }
 
-/// What is done when too many tasks of an update fail.
-pub(crate) fn failure_action(service: &Service, config: &RolloutConfig) -> FailureAction {
-    match config.failure_action {
-        FailureAction::Pause if brings_news(service) => FailureAction::Rollback,
-        action => action,
-    }
-}
-
-/// Whether the image that the tag led to is still on its way to the tasks, whatever else of the service was changed meanwhile.
-fn brings_news(service: &Service) -> bool {
-    let Some(last) = service.image_watch.as_ref().and_then(|watch| watch.last.as_ref()) else { return false };
-    let has_it = |spec: &ServiceSpec| digest_of(spec) == Some(last.digest.as_str());
-    // A person who has named it since wants to see what becomes of it.
-    let mut since = service.revisions.iter().filter(|known| known.mark.number >= last.revision);
-    // All tasks had the spec that can be gone back to.
-    let is_everywhere = service.previous.as_ref().is_some_and(|previous| has_it(&previous.spec));
-    has_it(&service.spec) && !is_everywhere && since.all(|known| has_it(&known.spec))
-}
-
-/// Returns the watch state of a service that rolls back to `to`. The digest that it leaves is rejected, unless the `reason`
-/// of an automatic rollback is a failed pull.
-pub(crate) fn gone_back(
-    service: &Service,
-    to: &ServiceSpec,
-    reason: Option<RolloutReason>,
-) -> Option<Box<ImageWatch>> {
-    let mut watch = service.image_watch.clone();
-    let (left, wanted) = (digest_of(&service.spec), digest_of(to));
-    if service.spec.image_updates.is_some() && left != wanted {
-        let rejected = &mut watch.get_or_insert_default().rejected;
-        rejected.retain(|known| ![left, wanted].contains(&Some(known.as_str())));
-        rejected.extend(left.filter(|_| reason != Some(RolloutReason::PullFailed)).map(str::to_owned));
-        rejected.drain(..rejected.len().saturating_sub(REJECTED_MAX));
-    }
-    watch
-}
-
 fn name_of(spec: &ServiceSpec) -> &str {
     by_tag(&spec.task.container.image)
 }
@@ -129,12 +81,4 @@ fn name_of(spec: &ServiceSpec) -> &str {
 /// A reference without its digest.
 fn by_tag(reference: &str) -> &str {
     reference.split_once('@').map_or(reference, |(name, _)| name)
-}
-
-fn digest_of(spec: &ServiceSpec) -> Option<&str> {
-    digest(&spec.task.container.image)
-}
-
-fn digest(reference: &str) -> Option<&str> {
-    reference.split_once('@').map(|(_, digest)| digest)
 }

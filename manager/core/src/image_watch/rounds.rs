@@ -3,8 +3,12 @@
 //! None of it is in the state: a new leader begins its own rounds, each image at a random moment of its interval, so that
 //! neither a change of leaders nor the end of an outage has all of them asked for at once.
 
-use super::{FoundImage, Look, Question, RegistryResponse, Said, digest, digest_of};
-use crate::{requests::registry_login, state::State};
+use super::{FoundImage, Look, Question, RegistryResponse, Said};
+use crate::{
+    queries::credentials::login_of,
+    state::State,
+    updater::watched_image::{digest, digest_of},
+};
 use proto::{
     convert::registry_of,
     model::{IdSource, RegistryLogin, ServiceId, Timestamp},
@@ -169,7 +173,7 @@ impl Rounds {
         let image = self.images.get_mut(&question)?;
         let services = || image.services.keys().filter_map(|id| state.service(*id));
         let one = services().next().map(AsRef::as_ref);
-        let login = registry_login::login_of(state, one, &question.image);
+        let login = login_of(state, one, &question.image);
         let digests: BTreeSet<Option<&str>> = services().map(|one| digest_of(&one.spec)).collect();
         let common = digests.first().copied().flatten().filter(|_| digests.len() == 1);
         let known = image.found.as_ref().and_then(|found| digest(&found.reference)).or(common);

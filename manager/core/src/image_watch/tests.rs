@@ -2,11 +2,16 @@
 
 use super::*;
 use crate::{
+    orchestrator::job::REGISTRY_TIMEOUT,
     state::{Change, Refusal, State},
     testing::{BROKEN_IMAGE, MISSING_IMAGE, TestHarness, node, service},
+    updater::watched_image::{digest_of, failure_action},
 };
 use proptest::prelude::*;
-use proto::model::{IdSource, Name, RolloutState, ServiceId, TaskState, TaskStatus, cluster::REASONS_LEVEL};
+use proto::model::{
+    FailureAction, IdSource, Name, RolloutReason, RolloutState, ServiceId, TaskState, TaskStatus,
+    cluster::REASONS_LEVEL,
+};
 use std::{collections::BTreeSet, time::Duration};
 
 /// Longer than the interval of the services here, and than an update takes them.
@@ -148,7 +153,7 @@ fn a_run_of_a_job_has_what_its_tag_stands_for_then_or_the_image_that_was_known_i
         harness.run_for(Duration::ZERO);
     }
     // Nobody is left who would ask.
-    harness.run_for(Duration::from_secs(3600) + PATIENCE);
+    harness.run_for(Duration::from_secs(3600) + REGISTRY_TIMEOUT);
     assert_eq!(harness.live(report)[0].spec.task.container.image, "app:1@c");
     assert!(waits(&harness, report).contains("within 30s: run 4 uses"), "{}", waits(&harness, report));
 }

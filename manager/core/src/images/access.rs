@@ -1,7 +1,17 @@
 //! Access to repositories, for users and for nodes.
 
-use super::{CatalogChange, ImageName, project_files, tracker::Scope};
-use crate::{requests::registry_login::login_for, state::State};
+use super::tracker::Scope;
+use crate::{
+    queries::credentials::login_for,
+    state::{
+        State,
+        records::{
+            catalog::ImageName,
+            catalog_change::CatalogChange,
+            project_archives::{self, used_by},
+        },
+    },
+};
 use proto::{
     image_reference::{CLUSTER_REGISTRY, to_component},
     model::{Name, NodeId, RegistryLogin, Task, User, UserRole, cluster::IMAGE_CATALOG_LEVEL},
@@ -47,7 +57,7 @@ pub fn check_write(user: &User, repository: &str) -> Result<(), AccessDenied> {
     if user.level < UserRole::Operator {
         return Err(AccessDenied::ReadOnly { user: user.name.clone() });
     }
-    if project_files::owner(repository).is_some_and(|stack| user.has_stack(stack)) {
+    if project_archives::owner(repository).is_some_and(|stack| user.has_stack(stack)) {
         return Ok(());
     }
     check_read(user, repository)
@@ -89,7 +99,7 @@ fn tasks_using<'a>(
 ) -> impl Iterator<Item = &'a Arc<Task>> {
     state.tasks_on(node).filter(move |task| {
         !task.status.state.is_terminal()
-            && project_files::used_by(&task.spec)
+            && used_by(&task.spec)
                 .chain(ImageName::parse(&task.spec.task.container.image))
                 .any(|name| name.repository == repository)
     })

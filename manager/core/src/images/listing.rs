@@ -1,7 +1,14 @@
 //! The list of the cluster's images, with the state of their replicas.
 
-use super::{ImageName, Target, access, collection, replication};
-use crate::state::State;
+use super::{access, replication};
+use crate::state::{
+    State,
+    records::{
+        catalog::{ImageName, Target},
+        catalog_collection::images_in_use,
+        project_archives,
+    },
+};
 use proto::{
     content_digest::ContentDigest,
     model::{NodeId, Timestamp, User},
@@ -36,10 +43,10 @@ pub struct ListedImage {
 /// manifests are parts or attachments of those, or are about to be collected.
 pub fn list(state: &State, user: Option<&User>, now: Timestamp) -> Vec<ListedImage> {
     // This scans all tasks.
-    let in_use = LazyCell::new(|| collection::images_in_use(state));
+    let in_use = LazyCell::new(|| images_in_use(state));
     let mut images = Vec::new();
     for (name, repository) in &state.catalog().repositories {
-        if super::project_files::owner(name).is_some() {
+        if project_archives::owner(name).is_some() {
             continue;
         }
         if user.is_some_and(|user| access::check_read(user, name).is_err()) {
@@ -80,11 +87,8 @@ pub fn list(state: &State, user: Option<&User>, now: Timestamp) -> Vec<ListedIma
 mod tests {
     use super::*;
     use crate::{
-        images::{
-            CatalogChange,
-            testing::{digest, image, push},
-        },
-        state::Transaction,
+        images::testing::{digest, image, push},
+        state::{Transaction, records::catalog_change::CatalogChange},
         testing::{TestHarness, node, service},
     };
     use proto::model::{NodeState, PersonId, TokenDigest, UserRole};

@@ -4,19 +4,13 @@
 //!
 //! | Module | Decides |
 //! | --- | --- |
-//! | `catalog` | which tags, manifests and blobs exist |
-//! | `change` | whether a change to the catalog is valid, and its result |
 //! | [`access`] | which repositories a user or a node may use |
-//! | [`collection`] | what is no longer referenced |
 //! | [`listing`] | which images a user sees, and how many copies they have |
 //! | [`project_files`] | how the archives of project files are stored |
 //! | [`replication`] | which nodes store the blobs |
 //! | [`tracker`] | from which node a blob is downloaded |
 
 pub mod access;
-mod catalog;
-mod change;
-pub mod collection;
 pub mod listing;
 pub mod project_files;
 pub mod replication;
@@ -25,6 +19,3 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 pub mod tracker;
-
-pub use catalog::{Blob, Catalog, ImageName, Manifest, Repository, StoredManifest, Target, is_internal};
-pub use change::{CatalogChange, CatalogError};

@@ -3,29 +3,12 @@
 //! Each is a manifest without references, so it is replicated, backed up and collected like an image. Its repository has no
 //! registry, and every image reference is normalized to one that has. So no pull, build or registry request can name it.
 
-use super::{CatalogChange, ImageName, Manifest, Target, replication};
-use crate::state::State;
-use proto::{
-    content_digest::ContentDigest,
-    model::{Mount, NodeId, ServiceSpec, stack::stack_of},
+use super::replication;
+use crate::state::{
+    State,
+    records::{catalog::Manifest, catalog_change::CatalogChange, project_archives::repository},
 };
-
-const PREFIX: &str = "project-files/";
-
-/// Returns the repository of a stack's archives.
-pub fn repository(stack: &str) -> String {
-    format!("{PREFIX}{stack}")
-}
-
-/// Returns the stack whose archives a repository holds, or `None` for a repository of images.
-pub fn owner(repository: &str) -> Option<&str> {
-    repository.strip_prefix(PREFIX)
-}
-
-/// Returns the name of an archive in the catalog.
-pub fn name(stack: &str, digest: ContentDigest) -> ImageName {
-    ImageName { repository: repository(stack), target: Target::Digest(digest) }
-}
+use proto::{content_digest::ContentDigest, model::NodeId};
 
 /// Returns the changes that add an archive in the replica store of `node`.
 pub fn add(stack: &str, digest: &ContentDigest, size: u64, node: NodeId) -> Vec<CatalogChange> {
@@ -51,25 +34,22 @@ pub fn stored(state: &State, stack: &str) -> Vec<ContentDigest> {
         .collect()
 }
 
-/// Returns the archives that a spec mounts.
-pub(crate) fn used_by(spec: &ServiceSpec) -> impl Iterator<Item = ImageName> {
-    let digests = spec.task.container.mounts.iter().filter_map(Mount::project_digest);
-    digests.filter_map(|digest| Some(name(stack_of(&spec.labels)?, digest)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        images::{access, collection::PUSH_GRACE, listing},
-        state::{Change, Transaction},
+        images::{access, listing},
+        state::{
+            Change, Transaction,
+            records::{catalog::ImageName, catalog_collection::PUSH_GRACE, project_archives::owner},
+        },
         testing::{TestHarness, service},
         updater::{begin_update, new_service},
     };
     use proto::{
         content_digest::Algorithm,
         model::{
-            Id, MountKind, Timestamp, TokenDigest, User, UserRole, VolumeOptions,
+            Id, Mount, MountKind, ServiceSpec, Timestamp, TokenDigest, User, UserRole, VolumeOptions,
             project_files::DIGEST_LABEL, stack::STACK_LABEL,
         },
     };

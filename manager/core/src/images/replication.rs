@@ -3,8 +3,10 @@
 //! The same three nodes store all of them. Managers come first: every node can connect to them, and they are trusted with all
 //! images anyway. A node that is down is replaced at once, and surplus copies are released when it is back.
 
-use super::Blob;
-use crate::state::State;
+use crate::state::{
+    State,
+    records::catalog::{Blob, REPLICAS},
+};
 use proto::{
     content_digest::ContentDigest,
     model::{NodeId, NodeState},
@@ -13,9 +15,6 @@ use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
 };
-
-/// The number of copies of each blob.
-pub const REPLICAS: usize = 3;
 /// The number of copies that a push waits for.
 pub const REPLICAS_BEFORE_ACK: usize = 2;
 

@@ -1,6 +1,6 @@
 //! Builders of catalog changes for tests.
 
-use super::{CatalogChange, Manifest};
+use crate::state::records::{catalog::Manifest, catalog_change::CatalogChange};
 use proto::{
     content_digest::{Algorithm, ContentDigest},
     model::NodeId,

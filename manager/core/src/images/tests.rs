@@ -1,12 +1,18 @@
 //! The catalog in a whole state: validation, collection, replication and access.
 
 use super::{
-    collection::{PUBLISH_GRACE, PUSH_GRACE},
     testing::{digest, image, push},
     *,
 };
 use crate::{
-    state::{Refusal, Transaction},
+    state::{
+        Refusal, Transaction,
+        records::{
+            catalog::Manifest,
+            catalog_change::{CatalogChange, CatalogError},
+            catalog_collection::{self, PUBLISH_GRACE, PUSH_GRACE},
+        },
+    },
     testing::{TestHarness, node, service},
 };
 use proto::model::{NodeId, NodeState, PersonId, Timestamp, TokenDigest, User, UserRole};
@@ -24,7 +30,8 @@ fn apply(harness: &mut TestHarness, changes: Vec<CatalogChange>) -> Result<(), C
 
 fn collect_after(harness: &mut TestHarness, delay: Duration) {
     harness.now = harness.now + delay;
-    let (is_due, before) = (collection::is_due(&harness.state, harness.now), harness.state.catalog().clone());
+    let (is_due, before) =
+        (catalog_collection::is_due(&harness.state, harness.now), harness.state.catalog().clone());
     apply(harness, vec![CatalogChange::Collect]).unwrap();
     assert_eq!(is_due, before != *harness.state.catalog());
 }

@@ -19,6 +19,5 @@ mod pools;
 mod subnets;
 
 pub(crate) use numbers::numbers_of_nodes;
-pub use numbers::{Numbers, Placed, host_index, is_host, is_usable, total, whole_blocks};
-pub(crate) use subnets::clash;
+pub use numbers::{Numbers, Placed, host_index, total};
 pub use subnets::{IpamError, ingress_network, new_network};

@@ -1,7 +1,13 @@
 //! Which addresses a new network has, and its number on the wire.
 
 use super::pools;
-use crate::{networks::addresses_of, state::State};
+use crate::{
+    networks::addresses_of,
+    state::{
+        State,
+        invariants::addresses::{overlap_ipv4, overlap_ipv6},
+    },
+};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use proto::model::{
     AddressPools, Cluster, Ipv4Pool, Ipv6Pool, Name, Network, NetworkId, NetworkKind, NetworkSpec, Timestamp,
@@ -129,25 +135,6 @@ pub fn ingress_network(state: &State, id: NetworkId, now: Timestamp) -> Option<N
         encrypted: false,
     };
     new_network(state, id, spec, now).ok()
-}
-
-/// Whether two networks can't both be.
-pub(crate) fn clash(one: &Network, other: &Network) -> bool {
-    let ipv6 = one.ipv6.zip(other.ipv6);
-    one.spec.name == other.spec.name
-        || one.vni == other.vni
-        || (one.spec.ingress && other.spec.ingress)
-        || one.spec.kind.parent().is_some_and(|parent| other.spec.kind.parent() == Some(parent))
-        || overlap_ipv4(one.ipv4.subnet, other.ipv4.subnet)
-        || ipv6.is_some_and(|(one, other)| overlap_ipv6(one.subnet, other.subnet))
-}
-
-fn overlap_ipv4(one: Ipv4Net, other: Ipv4Net) -> bool {
-    one.contains(&other) || other.contains(&one)
-}
-
-fn overlap_ipv6(one: Ipv6Net, other: Ipv6Net) -> bool {
-    one.contains(&other) || other.contains(&one)
 }
 
 fn check_ipv4(state: &State, kind: &NetworkKind, pool: Ipv4Pool) -> Result<Ipv4Pool, IpamError> {

@@ -1,8 +1,10 @@
 //! Which nodes and tasks a log search reads, and when a followed one ends.
 
 use crate::{
-    authz,
-    requests::find::{self, FindError},
+    queries::{
+        find::{self, FindError},
+        ownership::is_own,
+    },
     state::{ObjectId, State},
 };
 use proto::{
@@ -132,8 +134,7 @@ impl Scope {
             Target::Stack(name) => stack_of(&service.spec.labels) == Some(name.as_str()),
             Target::Task(_) | Target::Requests => false,
         };
-        is_named
-            && self.user.as_ref().is_none_or(|user| authz::is_own(user, state, ObjectId::Service(service.id)))
+        is_named && self.user.as_ref().is_none_or(|user| is_own(user, state, ObjectId::Service(service.id)))
     }
 }
 
@@ -191,7 +192,10 @@ pub fn complete_source(state: &State, node: NodeId, source: &mut LogSource) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{TestHarness, node, service};
+    use crate::{
+        queries::find,
+        testing::{TestHarness, node, service},
+    };
 
     /// Runs two tasks of `web` on one node of a feature level.
     fn cluster(level: u32) -> (TestHarness, ServiceId) {

@@ -5,7 +5,7 @@ mod tables;
 
 pub use tables::{Drained, Table, Tables};
 
-use crate::state::State;
+use crate::state::{State, derived::services::uses_network};
 use proto::model::{EndpointMode, Network, NetworkId, NetworkKind, Node, NodeId, Service, ServiceSpec};
 use std::{
     cmp::Ordering,
@@ -93,12 +93,6 @@ fn others<'a, K: Ord, V: PartialEq>(
     })
 }
 
-/// Returns whether tasks of a spec are in a network: it names the network, or has ports or routes through it.
-pub fn uses(network: &Network, spec: &ServiceSpec) -> bool {
-    let attaches = spec.task.attachments.iter().any(|it| it.network == network.id);
-    attaches || (network.spec.ingress && spec.uses_ingress_network())
-}
-
 /// Returns the networks in which tasks of a spec have an address: those it names, in its order, and the ingress
 /// network if it has ingress ports or routes.
 pub fn networks_of<'a>(state: &'a State, spec: &ServiceSpec) -> Result<Vec<&'a Network>, MissingNetwork> {
@@ -139,7 +133,8 @@ pub fn holds_in(network: &Network) -> bool {
 /// The first network of a service's tasks of a spec in which it is to have a virtual address and has none yet. Tasks of
 /// another spec than its present one may be in fewer.
 pub fn lacks_vip<'a>(state: &'a State, service: &Service, spec: &ServiceSpec) -> Option<&'a Network> {
-    let is_lacking = |network: &&Network| uses(network, spec) && !service.vips.contains_key(&network.id);
+    let is_lacking =
+        |network: &&Network| uses_network(network, spec) && !service.vips.contains_key(&network.id);
     wants_vips(state, service).find(is_lacking)
 }
 

@@ -1,34 +1,15 @@
-//! Allocation of published ports: their numbers, and which service holds each.
+//! Allocation of the numbers of published ports.
 //!
 //! A port of every node is one service's in the whole cluster, at whichever addresses it is published. Ports of the tasks'
 //! own nodes are leased by the scheduler, but nobody can publish the same one on every node. While an update may still be
 //! rolled back by itself, its service holds the ports of both specs: going back must not fail.
 
-use crate::state::State;
-use proto::model::{CHOSEN_PORTS, Node, PortMode, PortProtocol, PublishedPort, Service, ServiceSpec};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    num::NonZeroU16,
+use crate::state::{
+    State,
+    invariants::ports::{PortNumber, held, published, specs},
 };
-
-/// What a node tells published ports apart by.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
-pub struct PortNumber {
-    /// The transport.
-    pub protocol: PortProtocol,
-    /// The port on the node.
-    pub number: NonZeroU16,
-}
-
-/// A port that another service holds.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Clash {
-    /// The port.
-    pub port: PortNumber,
-    /// The service that holds it.
-    pub holder: String,
-}
+use proto::model::{CHOSEN_PORTS, Node, PortMode, PortProtocol, PublishedPort, Service};
+use std::{collections::BTreeSet, num::NonZeroU16};
 
 /// No port is left to choose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -44,50 +25,9 @@ pub struct NoPortLeft {
     pub target: NonZeroU16,
 }
 
-impl PortNumber {
-    /// That of a port; `None` if it was not chosen yet.
-    pub fn of(port: &PublishedPort) -> Option<Self> {
-        port.published.map(|number| Self { protocol: port.protocol, number })
-    }
-}
-
-impl fmt::Display for PortNumber {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.number, self.protocol)
-    }
-}
-
-/// What a service publishes now, with the numbers that were chosen for it.
-pub fn published(service: &Service) -> impl Iterator<Item = PublishedPort> {
-    numbered(service, &service.spec)
-}
-
 /// The ports of every node among them.
 pub fn of_every_node(service: &Service) -> impl Iterator<Item = PublishedPort> {
     published(service).filter(|port| port.mode == PortMode::Ingress)
-}
-
-/// The first port that a service comes to hold and another one holds already; `before` is what is known of the service.
-pub fn clash(state: &State, before: Option<&Service>, service: &Service) -> Option<Clash> {
-    let wanted = gained(before, service);
-    if wanted.is_empty() {
-        return None;
-    }
-    state.services().filter(|other| other.id != service.id).find_map(|other| {
-        let theirs = held(other);
-        let is_clash = |(port, mode): &&(PortNumber, PortMode)| {
-            let held_in = |other| theirs.contains(&(*port, other));
-            held_in(PortMode::Ingress) || *mode == PortMode::Ingress && held_in(PortMode::Host)
-        };
-        let holder = || other.spec.name.to_string();
-        wanted.iter().find(is_clash).map(|(port, _)| Clash { port: *port, holder: holder() })
-    })
-}
-
-/// The ports that a service holds and did not hold before.
-pub(crate) fn gained(before: Option<&Service>, service: &Service) -> BTreeSet<(PortNumber, PortMode)> {
-    let known = before.map(held).unwrap_or_default();
-    held(service).difference(&known).copied().collect()
 }
 
 /// Chooses a number for each port that is published on every node without one. A port keeps the number it has as long as
@@ -145,33 +85,4 @@ pub(crate) fn user_of(state: &State, port: PortNumber) -> Option<&'static str> {
         }
         PortProtocol::Sctp => None,
     }
-}
-
-/// Returns whether a service holds a port, in either mode.
-pub(crate) fn holds(service: &Service, port: PortNumber) -> bool {
-    held(service).iter().any(|(number, _)| *number == port)
-}
-
-/// Every port that a service holds, once for each mode. One that is being removed has given them up.
-fn held(service: &Service) -> BTreeSet<(PortNumber, PortMode)> {
-    if service.removing {
-        return BTreeSet::new();
-    }
-    let with_number = |port: PublishedPort| Some((PortNumber::of(&port)?, port.mode));
-    specs(service).flat_map(|spec| numbered(service, spec)).filter_map(with_number).collect()
-}
-
-/// The spec of a service, and the one that it may go back to by itself.
-fn specs(service: &Service) -> impl Iterator<Item = &ServiceSpec> {
-    let may_go_back = service.rollout.as_ref().is_some_and(|rollout| rollout.state.is_unsettled());
-    let previous = service.previous.as_ref().filter(|_| may_go_back).map(|previous| previous.spec.as_ref());
-    std::iter::once(service.spec.as_ref()).chain(previous)
-}
-
-fn numbered<'a>(service: &'a Service, spec: &'a ServiceSpec) -> impl Iterator<Item = PublishedPort> + 'a {
-    let chosen: &BTreeMap<_, _> = &service.chosen_ports;
-    spec.ports.iter().map(move |port| {
-        let number = || chosen.get(&(port.protocol, port.target)).copied();
-        PublishedPort { published: port.published.or_else(number), ..*port }
-    })
 }

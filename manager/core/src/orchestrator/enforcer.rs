@@ -8,11 +8,11 @@
 //! to go back to. The update's delay and monitor do not apply: a move brings no new spec that would
 //! have to prove itself. Tasks that do not run yet lose nothing and move at once.
 //!
-//! A service with a disruption budget (`budget`) is not taken below it: a task that runs waits then.
+//! A service with a disruption budget (`queries::budget`) is not taken below it: a task that runs waits then.
 //!
 //! A drained node empties out, and one with such a taint, because somebody waits for that: a task for which there is no room elsewhere is stopped and
 //! holds no other one up, unless the service's order or budget keeps it. A drain may have a deadline: whatever is on the node
-//! then is stopped at once. A task that has to find its data again has no room elsewhere (`homes`): it is stopped first,
+//! then is stopped at once. A task that has to find its data again has no room elsewhere (`volume_binding`): it is stopped first,
 //! whatever the order, and the next one waits for the node. Where only a constraint is not met any more nobody waits, so the next tasks stay until that one
 //! has found a place.
 
@@ -20,10 +20,13 @@ use crate::{
     Decision,
     decision::unchanged,
     moment::Moment,
-    orchestrator::{budget::Budget, must_leave, replace, slots::SlotTasks, taints},
-    reconcile::Scope,
-    state::{Change, State},
-    updater::canary,
+    orchestrator::{must_leave, replace},
+    queries::{budget::Budget, slots::SlotTasks, taints},
+    scope::Scope,
+    state::{
+        Change, State,
+        derived::{claims::mounted_name, services::slot_spec},
+    },
     volumes,
 };
 use proto::model::{
@@ -114,7 +117,7 @@ fn stop_overdue(
 /// Whether every task of the slot that has not ended has to leave its node. One that is out of date tells nothing beside its
 /// successor: it goes as soon as that one has taken over.
 fn has_to_move(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
-    let (_, wanted) = canary::wanted(service, slot.key);
+    let (_, wanted) = slot_spec(service, slot.key);
     let unended: Vec<&Task> = slot.live().filter(|task| !task.status.state.is_terminal()).collect();
     let has_successor = unended.iter().any(|task| task.task_version == wanted);
     let mut asked = unended.iter().filter(|task| !has_successor || task.task_version == wanted).peekable();
@@ -123,9 +126,9 @@ fn has_to_move(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
 
 /// Whether the slot's next task has to return to the data of those before.
 fn has_data(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
-    let (spec, _) = canary::wanted(service, slot.key);
+    let (spec, _) = slot_spec(service, slot.key);
     state.homes_of(spec, slot.key).any(|(source, home)| {
-        let name = volumes::mounted_name(source, &spec.name, slot.key);
+        let name = mounted_name(source, &spec.name, slot.key);
         name.is_none_or(|name| volumes::stand_ins(state, spec, &name, home).is_empty())
     })
 }
@@ -159,8 +162,10 @@ fn drain_of<'a>(state: &'a State, task: &Task) -> Option<&'a Node> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::orchestrator::slots::is_live;
-    use crate::testing::{TestHarness, node, service};
+    use crate::{
+        state::derived::tasks::is_live,
+        testing::{TestHarness, node, service},
+    };
     use proto::model::{HealthStatus, NodeId, RolloutOrder, ServiceId, TaskStatus};
 
     /// Four tasks that run on the first of two nodes.

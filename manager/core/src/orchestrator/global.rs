@@ -8,21 +8,23 @@
 //! | is drained, active without suiting the service, or has a taint that drives the task away | is stopped |
 //! | was removed | is forgotten |
 //!
-//! The edge proxies have their own rules: see `edge`.
+//! The edge proxies have their own rules: see `queries::edge`.
 
-use super::{
-    edge::{self, ProxyNodes},
-    new_task,
-    slots::{self, SlotTasks},
-    takes_tasks,
-};
+use super::{new_task, takes_tasks};
 use crate::{
     Decision,
     decision::unchanged,
-    orchestrator::{placement, taints},
-    reconcile::Scope,
-    state::{Change, Expect, ObjectId, State},
-    updater::canary,
+    queries::{
+        edge::{self, ProxyNodes},
+        placement,
+        slots::{self, SlotTasks},
+        taints,
+    },
+    scope::Scope,
+    state::{
+        Change, Expect, ObjectId, State,
+        derived::{services::slot_spec, tasks::holds_node},
+    },
 };
 use proto::model::{
     Availability, DesiredState, IdSource, Node, NodeId, NodeState, Service, ServiceMode, ServiceSpec,
@@ -56,7 +58,7 @@ pub(crate) fn decide(state: &State, scope: &Scope, now: Timestamp, ids: &mut dyn
             let filled =
                 slot.is_some_and(|slot| slot.live().next().is_some()) || slots::is_given_up(service, key);
             if !filled {
-                let waits = slot.is_some_and(|slot| slot.tasks.iter().any(|task| slots::holds_node(task)));
+                let waits = slot.is_some_and(|slot| slot.tasks.iter().any(|task| holds_node(task)));
                 let desired = if waits { DesiredState::Ready } else { DesiredState::Running };
                 let task = new_task(service, key, desired, now, ids);
                 decision.propose(unchanged(service), [Change::CreateTask(task)]);
@@ -81,7 +83,7 @@ pub(crate) fn takes(node: &Node, spec: &ServiceSpec) -> bool {
 
 /// What is asked of the service's task on a node: before an update is promoted, that is what it was.
 fn wanted_on<'a>(node: &Node, service: &'a Service) -> &'a ServiceSpec {
-    let (spec, _) = canary::wanted(service, SlotKey::Node(node.id));
+    let (spec, _) = slot_spec(service, SlotKey::Node(node.id));
     spec
 }
 
@@ -136,7 +138,7 @@ fn stay(service: &Service, node: Option<&Node>, proxies: Option<&ProxyNodes<'_>>
 fn tidy(service: &Service, slot: &SlotTasks<'_>, node: Option<&Node>, stay: Stay, decision: &mut Decision) {
     let desired = if matches!(stay, Stay::Forgotten) { DesiredState::Remove } else { DesiredState::Shutdown };
     let ended = |task: &Task| task.status.state.is_terminal();
-    let (_, wanted) = canary::wanted(service, slot.key);
+    let (_, wanted) = slot_spec(service, slot.key);
     let leaves = |task: &&&Task| match stay {
         Stay::All => false,
         Stay::Current => ended(task) || task.task_version != wanted,

@@ -10,24 +10,32 @@
 //! Where the replacement starts first, the tasks before it are stopped once it runs. One that was to be moved for a better spread
 //! stays if its replacement takes longer than the progress deadline of the service's updates.
 
-use super::{
-    is_lost, must_leave, restart, runs,
-    slots::{self, SlotTasks},
-};
+use super::{must_leave, restart};
 use crate::{
     Decision,
     decision::unchanged,
     moment::Moment,
-    orchestrator::budget::{as_seen, serves},
-    reconcile::Scope,
-    state::{Change, State},
-    updater::{canary, late_at},
+    queries::{
+        budget::{as_seen, serves},
+        slots::{self, SlotTasks},
+    },
+    scope::Scope,
+    state::{
+        Change, State,
+        derived::{
+            services::slot_spec,
+            tasks::{holds_node, is_live, is_lost, runs},
+        },
+    },
 };
-use proto::model::{DesiredState, Service, Task, Timestamp, container::STOP_GRACE_PERIOD};
+use proto::model::{DesiredState, RolloutConfig, Service, Task, Timestamp, container::STOP_GRACE_PERIOD};
 use std::time::Duration;
 
 /// How long a task may take to end beyond its grace period before its replacement starts anyway.
 pub const OLD_TASK_WAIT: Duration = Duration::from_secs(60);
+
+/// Time that a new leader waits for status reports before a task counts as late. After an outage of the managers, all would be.
+const NEW_LEADER_GRACE: Duration = Duration::from_secs(60);
 
 /// Starts the replacements whose time has come, and stops what they replace.
 pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment) -> Decision {
@@ -68,7 +76,7 @@ fn start_ready(
 
 /// Until when a task waits for another one of its slot to end; `None` if it does not.
 fn blocks_until(state: &State, task: &Task, other: &Task) -> Option<Timestamp> {
-    let is_ending = !slots::is_live(other) && slots::holds_node(other) && !is_lost(state, other);
+    let is_ending = !is_live(other) && holds_node(other) && !is_lost(state, other);
     let grace = other.spec.task.container.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD);
     is_ending.then(|| task.created_at + grace.saturating_add(OLD_TASK_WAIT))
 }
@@ -80,7 +88,7 @@ fn stop_replaced(
     moment: Moment,
     decision: &mut Decision,
 ) {
-    let (_, wanted) = canary::wanted(service, slot.key);
+    let (_, wanted) = slot_spec(service, slot.key);
     let is_current = |task: &Task| task.task_version == wanted;
     let has_taken_over = |task: &&Task| runs(state, task) && !must_leave(state, task);
     let heirs = slot.live().filter(has_taken_over);
@@ -109,6 +117,13 @@ fn stop_replaced(
         // The heir may fail at the same moment.
         decision.propose([as_seen(heir)].into_iter().chain(unchanged(service)), [stop]);
     }
+}
+
+/// Returns the progress deadline of a slot whose task is not running yet, if there is one.
+pub(crate) fn late_at(config: &RolloutConfig, since: Timestamp, moment: Moment) -> Option<Timestamp> {
+    let deadline = config.progress_deadline;
+    let earliest = moment.leader_since + deadline.min(NEW_LEADER_GRACE);
+    (!deadline.is_zero()).then(|| earliest.max(moment.due(since + deadline, deadline)))
 }
 
 #[cfg(test)]

@@ -3,13 +3,15 @@
 //! A node binds a port only once, so a replacement can start first only on another node that has the port free. Without such a node it
 //! would wait for the task that it replaces, so the slot falls back to stop-first.
 
-use super::{
-    global, runs,
-    slots::{Slots, holds_node, is_live},
-};
+use super::global;
 use crate::{
-    networks::ports::PortNumber,
-    state::{State, host_ports},
+    queries::slots::Slots,
+    state::{
+        State,
+        derived::tasks::{holds_node, is_live, runs},
+        host_ports,
+        invariants::ports::PortNumber,
+    },
 };
 use proto::model::{Node, NodeId, ServiceId, ServiceSpec, SlotKey, Task};
 use std::collections::BTreeSet;

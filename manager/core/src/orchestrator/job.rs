@@ -13,21 +13,26 @@
 //! each node that fits, also on those that join after it has ended with success.
 
 use super::{
-    global, is_lost, must_leave, new_task,
+    global, must_leave, new_task,
     restart::{Verdict, judge, starts_at},
-    slots::{self, SlotTasks, Slots},
 };
 use crate::{
-    Decision, cron,
+    Decision,
     decision::unchanged,
-    image_watch,
     moment::Moment,
-    reconcile::Scope,
-    state::{Change, NewRun, NewTask, State},
+    queries::slots::{self, SlotTasks, Slots},
+    scope::Scope,
+    state::{
+        Change, NewRun, NewTask, State,
+        derived::{
+            services::run_spec,
+            tasks::{holds_node, is_live, is_lost},
+        },
+    },
 };
 use proto::model::{
-    DesiredState, GivenUp, IdSource, JobEnd, JobRun, PreviousSpec, RestartCondition, RestartHistory,
-    RestartPolicy, Service, ServiceMode, SlotKey, Task, TaskState, Timestamp,
+    DesiredState, GivenUp, IdSource, ImageWatch, JobEnd, JobRun, PreviousSpec, RestartCondition,
+    RestartHistory, RestartPolicy, Service, ServiceMode, SlotKey, Task, TaskState, Timestamp,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,6 +41,9 @@ use std::{
 
 /// How long a one-off job waits for a node. Only a node notices that the job's client is gone.
 const ONE_OFF_PLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long a run of a job waits for the registry.
+pub(crate) const REGISTRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A service as it is after a person asked for something: a job runs anew, whatever else is different.
 pub fn begin(service: Service, now: Timestamp) -> Service {
@@ -66,7 +74,7 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn
     for service in scope.services(state).filter(|service| !service.removing && service.spec.mode.is_job()) {
         decision.turn_to(service.id);
         let as_begun = |run: &PreviousSpec| Service { spec: run.spec.clone(), ..Service::clone(service) };
-        let as_begun = cron::run_spec(service).map(as_begun);
+        let as_begun = run_spec(service).map(as_begun);
         let service = as_begun.as_ref().unwrap_or(service);
         let Some(run) = &service.job else { continue };
         let slots = Slots::of(state, service.id);
@@ -112,13 +120,13 @@ fn leave_earlier(state: &State, service: &Service, slots: &Slots<'_>, decision: 
 
 /// Has a run begin with the image that was known if the registry takes too long.
 fn await_image(service: &Service, run: &JobRun, moment: Moment, decision: &mut Decision) {
-    let patience = image_watch::PATIENCE;
+    let patience = REGISTRY_TIMEOUT;
     let until = moment.due(run.started_at + patience, patience);
     if until > moment.now {
         return decision.wake(until);
     }
     let reason = format!("the registry did not respond within {patience:?}");
-    decision.propose(unchanged(service), image_watch::begin_run(service, run, Some(&reason)));
+    decision.propose(unchanged(service), begin_run(service, run, Some(&reason)));
 }
 
 fn stop_rest(service: &Service, slots: &Slots<'_>, decision: &mut Decision) {
@@ -321,7 +329,7 @@ impl Run<'_> {
     ) -> Option<JobEnd> {
         let config = self.service.spec.job;
         let is_unplaced = self.service.spec.is_one_off()
-            && !self.state.tasks_of(self.service.id).any(|task| slots::is_live(task) && task.node.is_some());
+            && !self.state.tasks_of(self.service.id).any(|task| is_live(task) && task.node.is_some());
         let limit = if is_unplaced { Some(ONE_OFF_PLACEMENT_TIMEOUT) } else { config.deadline };
         let deadline = limit.map(|span| (span, self.moment.due(run.started_at + span, span)));
         let is_beyond = config.backoff_limit.is_some_and(|limit| run.failures > limit);
@@ -346,13 +354,24 @@ impl Run<'_> {
         at: Timestamp,
         ids: &mut dyn IdSource,
     ) -> NewTask {
-        let waits = slot.is_some_and(|slot| slot.tasks.iter().any(|task| slots::holds_node(task)));
+        let waits = slot.is_some_and(|slot| slot.tasks.iter().any(|task| holds_node(task)));
         let start_after = Some(at).filter(|&at| at > self.moment.now);
         // It is started by the handover.
         let desired =
             if waits || start_after.is_some() { DesiredState::Ready } else { DesiredState::Running };
         NewTask { start_after, ..new_task(self.service, key, desired, self.moment.now, ids) }
     }
+}
+
+/// Has a run of a job begin that waits for the registry. If that did not tell of the image, people are told why.
+pub(crate) fn begin_run(service: &Service, run: &JobRun, unknown: Option<&str>) -> Vec<Change> {
+    let begun = JobRun { awaits_image: false, ..run.clone() };
+    let told = unknown.map(|reason| {
+        let waits = Some(format!("{reason}: run {} uses the last known image", run.iteration));
+        let watch = ImageWatch { waits, ..service.image_watch.as_deref().cloned().unwrap_or_default() };
+        Change::SetImageWatch { service: service.id, watch: Box::new(watch) }
+    });
+    [Change::SetJobRun { service: service.id, run: begun }].into_iter().chain(told).collect()
 }
 
 #[cfg(test)]

@@ -17,42 +17,34 @@
 //! Whoever replaces a task stops the old and makes the new one in the same transaction, so that a
 //! slot is never seen empty in between.
 
-pub(crate) mod budget;
-pub(crate) mod edge;
 pub mod enforcer;
 pub mod global;
 pub mod handover;
 mod host_ports;
 pub mod job;
-pub mod placement;
 pub mod replicated;
 pub mod restart;
-pub(crate) mod slots;
 mod spare_capacity;
 pub mod taints;
-pub mod volume_binding;
 
 use crate::{
-    state::{Change, NewTask, State, new_task_id},
-    updater::canary,
+    queries::{placement, slots::SlotTasks, taints::expels},
+    state::{
+        Change, NewTask, State,
+        derived::{
+            services::slot_spec,
+            tasks::{holds_node, runs},
+            volume_binding,
+        },
+        new_task_id,
+    },
 };
 use proto::model::{
     Availability, DesiredState, IdSource, Node, NodeState, RolloutOrder, Service, SlotKey, Task, TaskState,
     Timestamp,
 };
-use slots::SlotTasks;
 
-/// Whether the task was given a node that is gone or down now.
-pub(crate) fn is_lost(state: &State, task: &Task) -> bool {
-    // A node is not removed before its tasks have ended. Few are away, while one among thousands takes long to look up.
-    let is_there = |node| !task.status.state.is_terminal() && !state.is_away(node);
-    let node = || task.node.and_then(|node| state.node(node));
-    task.status.state >= TaskState::Assigned
-        && !task.node.is_some_and(is_there)
-        && node().is_none_or(|node| node.status.state == NodeState::Down)
-}
-
-/// Returns whether the task's node exists and the task may not stay on it. Proxies follow the rules of `edge` instead.
+/// Returns whether the task's node exists and the task may not stay on it. Proxies follow the rules of `queries::edge` instead.
 pub(crate) fn must_leave(state: &State, task: &Task) -> bool {
     if task.status.state < TaskState::Assigned || task.spec.task.edge {
         return false;
@@ -63,9 +55,9 @@ pub(crate) fn must_leave(state: &State, task: &Task) -> bool {
         Availability::Drain => true,
         Availability::Active => {
             placement::first_unmet(node, &task.spec.task.constraints).is_some()
-                || taints::expels(node, &task.spec.task)
+                || expels(node, &task.spec.task)
         }
-        Availability::Pause => taints::expels(node, &task.spec.task),
+        Availability::Pause => expels(node, &task.spec.task),
     }
 }
 
@@ -100,15 +92,10 @@ pub(crate) fn new_task(
     }
 }
 
-/// Whether the task was seen to run on a node that is still there.
-pub(crate) fn runs(state: &State, task: &Task) -> bool {
-    task.status.state == TaskState::Running && !is_lost(state, task)
-}
-
 /// The order that applies to a slot. Start-first falls back to stop-first if both tasks would write to the slot's volume, or if the
 /// new one needs the old one's host port or, with a default order, its capacity.
 pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: RolloutOrder) -> RolloutOrder {
-    let (spec, _) = canary::wanted(service, slot);
+    let (spec, _) = slot_spec(service, slot);
     let is_written = || match slot {
         SlotKey::Replica(_) => {
             state.homes_of(spec, slot).any(|(volume, _)| volume_binding::is_exclusive(&spec.task, volume))
@@ -146,7 +133,7 @@ pub(crate) fn replace(
     let stopped = slot.live().filter(|task| Some(task.id) != kept);
     let changes =
         stopped.map(|task| Change::SetDesired { task: task.id, desired: DesiredState::Shutdown }).collect();
-    let waits = slot.tasks.iter().any(|task| Some(task.id) != kept && slots::holds_node(task));
+    let waits = slot.tasks.iter().any(|task| Some(task.id) != kept && holds_node(task));
     let desired = if waits { DesiredState::Ready } else { DesiredState::Running };
     (changes, new_task(service, slot.key, desired, now, ids))
 }

@@ -2,20 +2,26 @@
 //!
 //! Empty slots are filled from the lowest number. A service that shrinks gives up, in this order: slots
 //! whose task does not run, those whose task is not ready, slots on the nodes with most tasks of the service, the highest
-//! numbers. Where slots have data of their own (`homes`) the highest numbers go first, so that people know which stay; what
+//! numbers. Where slots have data of their own (`volume_binding`) the highest numbers go first, so that people know which stay; what
 //! they leave in their volumes is there when the service grows again.
 
-use super::{
-    new_task, runs,
-    slots::{self, SlotTasks, Slots},
-};
+use super::new_task;
 use crate::{
     Decision,
     decision::unchanged,
-    orchestrator::{budget::serves, volume_binding},
-    reconcile::Scope,
-    state::{Change, State},
-    updater::canary,
+    queries::{
+        budget::serves,
+        slots::{self, SlotTasks, Slots},
+    },
+    scope::Scope,
+    state::{
+        Change, State,
+        derived::{
+            services::slot_spec,
+            tasks::{holds_node, runs},
+            volume_binding,
+        },
+    },
 };
 use proto::model::{DesiredState, IdSource, NodeId, Service, Slot, SlotKey, Task, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,7 +106,7 @@ fn fill(
     decision: &mut Decision,
 ) {
     // A task that had the slot before the service shrank may still be on its way out.
-    let is_ending = before.is_some_and(|slot| slot.tasks.iter().any(|task| slots::holds_node(task)));
+    let is_ending = before.is_some_and(|slot| slot.tasks.iter().any(|task| holds_node(task)));
     let slot = SlotKey::Replica(number);
     let desired = match is_ending && awaits_end(service, slot) {
         true => DesiredState::Ready,
@@ -113,7 +119,7 @@ fn fill(
 /// Whether a new task waits for the end of the one that had its slot. Clients may wait for it where a service may be idle: then it
 /// does only if both would write to the same, have one hardware address, or must not run at once.
 fn awaits_end(service: &Service, slot: SlotKey) -> bool {
-    let (spec, _) = canary::wanted(service, slot);
+    let (spec, _) = slot_spec(service, slot);
     let container = &spec.task.container;
     service.spec.idle().is_none()
         || service.spec.stays

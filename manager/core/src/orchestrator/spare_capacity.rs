@@ -1,10 +1,9 @@
 //! The capacity for a second task of a slot. A service that is start-first only by default must not depend on it.
 
-use super::slots::is_live;
 use crate::{
-    liveness::{Contact, Liveness},
+    queries::contacts::{Contact, Liveness},
     scheduler,
-    state::State,
+    state::{State, derived::tasks::is_live},
 };
 use proto::model::{RolloutState, Service, SlotKey};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Taints and tolerations: which tasks a taint keeps off a node, and when tasks already there are evicted.
+//! Taint timers, which decide when a task that tolerates a taint for a limited time is evicted.
 //!
 //! | Effect | New tasks | Tasks that are there |
 //! | --- | --- | --- |
@@ -16,57 +16,14 @@
 use crate::{
     Decision,
     moment::Moment,
-    orchestrator::slots::{holds_node, is_live},
-    state::{Change, Expect, ObjectId, State},
+    queries::taints::{Tolerance, tolerance},
+    state::{
+        Change, Expect, ObjectId, State,
+        derived::tasks::{holds_node, is_live},
+    },
 };
-use proto::model::{Node, NodeSpec, Taint, TaintAge, TaintEffect, TaskSpec, Timestamp};
+use proto::model::{Node, NodeSpec, Taint, TaintAge, TaintEffect, Timestamp};
 use std::{collections::BTreeMap, time::Duration};
-
-/// The taints that keep new tasks of a spec away from a node.
-pub fn forbidding<'a>(node: &'a Node, spec: &TaskSpec) -> impl Iterator<Item = &'a Taint> {
-    let forbids =
-        move |taint: &&Taint| taint.effect != TaintEffect::PreferNoSchedule && !is_tolerated(taint, spec);
-    node.spec.taints.iter().filter(forbids)
-}
-
-/// The taints because of which new tasks of a spec come to a node only if no other fits.
-pub fn discouraging<'a>(node: &'a Node, spec: &TaskSpec) -> impl Iterator<Item = &'a Taint> {
-    let discourages =
-        move |taint: &&Taint| taint.effect == TaintEffect::PreferNoSchedule && !is_tolerated(taint, spec);
-    node.spec.taints.iter().filter(discourages)
-}
-
-/// Whether tasks of a spec have to leave a node.
-pub fn expels(node: &Node, spec: &TaskSpec) -> bool {
-    let drives_away = |taint: &&Taint| taint.effect == TaintEffect::NoExecute;
-    node.spec.taints.iter().filter(drives_away).any(|taint| match tolerance(taint, spec) {
-        Tolerance::None => true,
-        Tolerance::Within(time) => node.taint_ages.get(taint).is_some_and(|age| age.tolerated >= time),
-        Tolerance::Full => false,
-    })
-}
-
-/// How long tasks of a spec stay with a taint that drives others away.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Tolerance {
-    None,
-    Within(Duration),
-    Full,
-}
-
-/// The longest one counts.
-fn tolerance(taint: &Taint, spec: &TaskSpec) -> Tolerance {
-    let covering = spec.rules.tolerations.iter().filter(|toleration| toleration.covers(taint));
-    let tolerances = covering.map(|toleration| match toleration.seconds {
-        Some(seconds) => Tolerance::Within(Duration::from_secs(seconds)),
-        None => Tolerance::Full,
-    });
-    tolerances.max().unwrap_or(Tolerance::None)
-}
-
-fn is_tolerated(taint: &Taint, spec: &TaskSpec) -> bool {
-    tolerance(taint, spec) == Tolerance::Full
-}
 
 /// How long the taints of a node will have been there once it is given this spec: those that it had go on.
 pub(crate) fn ages(node: &Node, spec: &NodeSpec, now: Timestamp) -> BTreeMap<Taint, TaintAge> {

@@ -6,15 +6,18 @@ use super::{
     pace::Pace,
 };
 use crate::{
-    liveness::Liveness,
-    orchestrator::{
+    orchestrator::{must_leave, takes_tasks},
+    queries::{
         budget::serves,
-        is_lost, must_leave, placement,
-        slots::{SlotTasks, Slots, holds_node, is_live},
-        takes_tasks,
+        contacts::Liveness,
+        placement,
+        slots::{SlotTasks, Slots},
     },
     scheduler,
-    state::State,
+    state::{
+        State,
+        derived::tasks::{holds_node, is_live, is_lost},
+    },
 };
 use proto::model::{
     Availability, NodeId, RolloutState, Service, ServiceId, ServiceMode, SlotKey, Task, Timestamp,

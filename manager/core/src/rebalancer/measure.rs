@@ -9,7 +9,7 @@
 //! What is on its way to another node counts there alone: several tasks may be moved at the same time.
 
 use crate::{
-    orchestrator::{placement, slots::Slots},
+    queries::{placement, slots::Slots},
     state::{Change, State, Transaction},
 };
 use proto::model::{DesiredState, Node, NodeId, Preference, Service};

@@ -38,18 +38,17 @@ mod tests;
 
 use crate::{
     Decision,
-    liveness::Liveness,
     moment::Moment,
+    queries::contacts::Liveness,
     state::{State, Transaction},
 };
-pub use measure::imbalance;
-pub use plan::{MOVES_MAX, Plan, made_since, plan};
-pub use request::{RebalanceError, begin, stop};
-
 use choice::{Candidate, Movable, Nodes, Options, Rank};
+pub use measure::imbalance;
 use measure::taken_over;
 use pace::{Pace, asked_for};
+pub use plan::{MOVES_MAX, Plan, made_since, plan};
 use proto::model::{Cluster, IdSource, NodeId, Rebalance, ServiceId, SlotKey, TaskId, Timestamp};
+pub use request::{RebalanceError, begin, stop};
 use std::collections::BTreeMap;
 use trial::Trial;
 

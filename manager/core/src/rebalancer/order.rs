@@ -7,13 +7,15 @@
 
 use super::choice::{Nodes, by_nodes, is_at_rest, may_change};
 use crate::{
-    liveness::Liveness,
-    orchestrator::{
+    queries::{
         budget::is_available,
+        contacts::Liveness,
         slots::{SlotTasks, Slots},
-        volume_binding,
     },
-    state::State,
+    state::{
+        State,
+        derived::{claims::is_host_path, volume_binding},
+    },
 };
 use proto::model::{RolloutOrder, Service};
 use std::fmt;
@@ -52,7 +54,7 @@ impl<'a> Obstacle<'a> {
 impl fmt::Display for Obstacle<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Data(path) if crate::volumes::is_host_path(path) => {
+            Self::Data(path) if is_host_path(path) => {
                 write!(f, "its data is in `{path}` on its node")
             }
             Self::Data(volume) => write!(f, "its data is in volume `{volume}` of its node"),

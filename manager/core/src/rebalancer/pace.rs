@@ -1,7 +1,7 @@
 //! How fast tasks are moved.
 
 use super::choice::is_at_rest;
-use crate::{moment::Moment, orchestrator::slots::SlotTasks, state::State};
+use crate::{moment::Moment, queries::slots::SlotTasks, state::State};
 use proto::model::{Cluster, Rebalance, RebalanceMode, Service, ServiceId, SlotKey, Task, Timestamp};
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -9,9 +9,8 @@ use super::{
     trial::Trial,
 };
 use crate::{
-    liveness::Liveness,
     moment::Moment,
-    orchestrator::slots::SlotTasks,
+    queries::{contacts::Liveness, slots::SlotTasks},
     state::{Change, State, Transaction},
 };
 use proto::model::{DesiredState, IdSource, Task, TaskState, TaskStatus, Timestamp};

@@ -3,8 +3,8 @@
 
 use super::{tests::OtherIds, *};
 use crate::{
-    orchestrator::{budget::serves, slots::is_live},
-    state::Change,
+    queries::budget::serves,
+    state::{Change, derived::tasks::is_live},
     testing::{NodeBuilder, ServiceBuilder, TestHarness, node, service},
 };
 use proptest::prelude::*;

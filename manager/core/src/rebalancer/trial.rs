@@ -9,11 +9,11 @@ use super::{
 };
 use crate::{
     decision::unchanged,
-    liveness::Liveness,
     moment::Moment,
-    orchestrator::{
+    orchestrator::{replace, restart},
+    queries::{
         budget::{Budget, as_seen},
-        replace, restart,
+        contacts::Liveness,
         slots::Slots,
     },
     scheduler,

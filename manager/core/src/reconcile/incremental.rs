@@ -6,19 +6,15 @@
 //! What nodes hold of a network follows from what is in it, and from nodes that are down. A pass over these decides what a pass
 //! over everything would.
 
-use super::scope::{Concerned, Scope};
 use crate::{
     Decision,
     decision::Subject,
     networks::ingress,
+    scope::{Concerned, Scope, TURNS},
     state::{Change, State},
 };
 use proto::model::{NodeState, ServiceId, SlotKey, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Each service and network is looked at as a whole once in so many seconds, should something have been overlooked. Each second has its
-/// share of them, as there may be a million tasks.
-pub(super) const TURNS: u32 = 60;
 
 /// By how much a machine's clock jumps when somebody sets it, at least. Schedules go by it.
 const CLOCK_STEP_MS: u64 = 1000;

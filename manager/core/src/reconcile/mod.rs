@@ -6,28 +6,30 @@
 //! pass to the next saves work and decides nothing (`incremental`): it makes no difference whether the same leader makes it.
 
 mod backlog;
+pub mod dry_run;
 mod incremental;
 #[cfg(test)]
 mod properties;
-mod scope;
 
 pub use backlog::Backlog;
-pub(crate) use scope::Scope;
 
 use crate::{
     Decision, allocator, backups,
-    cluster::{features, replacement, root_rotation},
+    cluster::{features, root_rotation},
     cron,
-    liveness::{self, Calm, Liveness},
+    liveness::{self, Calm},
     moment::Moment,
     orchestrator::{enforcer, global, handover, job, replicated, restart, taints},
-    payloads, reaper, releases, routes, scheduler, stacks,
+    payloads,
+    queries::contacts::Liveness,
+    reaper, releases, replacement, routes, scheduler,
+    scope::Scope,
+    stacks,
     state::{Change, State, Transaction},
     updater,
 };
-use incremental::{Asked, ChangeTracker, TURNS};
+use incremental::{Asked, ChangeTracker};
 use proto::model::{IdSource, TaskState, Timestamp};
-use std::time::Duration;
 use tracing::{debug, error};
 
 /// How often the loops run in one pass. They come to rest after a few rounds, except where each one
@@ -39,10 +41,6 @@ const ROUNDS_MAX: usize = 16;
 /// need not have a million of them in memory twice, with the changes that make them. But each pass costs every node a message, a report
 /// and its acknowledgement: with half as many, a million tasks on ten thousand nodes took a fifth longer.
 const NEW_TASKS_MAX: usize = 200_000;
-
-/// After so long a leader makes a pass though nothing asks for one: it looks at everything, should something have been overlooked.
-/// While any node is up that asks for one every few seconds, of which each looks at its share.
-pub const PAUSE_MAX: Duration = Duration::from_secs(TURNS as u64);
 
 /// Decides everything there is to decide about a state.
 pub fn pass(state: &State, now: Timestamp, ids: &mut dyn IdSource, liveness: &Liveness) -> Decision {

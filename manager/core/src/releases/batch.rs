@@ -1,13 +1,17 @@
 //! Applies the updates of a release that no longer wait.
 
-use super::{Phase, Progress, Release, order};
+use super::order;
 use crate::{
+    queries::dependencies,
     requests::{
         registry_login,
         stack::{self, Applied, NewIds, Selection},
     },
     stacks,
-    state::State,
+    state::{
+        State,
+        records::releases::{Phase, Progress, Release},
+    },
 };
 use proto::model::{
     Content, Name, Problems, StackSpec, Timestamp,
@@ -46,7 +50,7 @@ impl Batch<'_> {
             for (name, phase) in &progress.services {
                 if *phase != Phase::Done && order::is_step(spec, name) {
                     first.insert(name.clone());
-                    first.extend(order::dependencies(spec, name).iter().map(|it| it.service.clone()));
+                    first.extend(dependencies::dependencies(spec, name).iter().map(|it| it.service.clone()));
                 }
             }
             if first.is_empty() && order::earlier_step(self.state, self.release).is_none() {

@@ -1,7 +1,6 @@
 //! The leader's loop over running releases.
 
 use super::{
-    Failure, Origin, Outcome, Phase, Progress, Release,
     batch::{self, Batch},
     order, rollback,
     verdict::{self, Verdict},
@@ -11,7 +10,10 @@ use crate::{
     decision::unchanged,
     moment::Moment,
     requests::stack::{Applied, NewIds},
-    state::{Change, Expect, ObjectId, State, Transaction},
+    state::{
+        Change, Expect, ObjectId, State, Transaction,
+        records::releases::{Failure, Origin, Outcome, Phase, Progress, Release},
+    },
 };
 use proto::model::{IdSource, Name, Stack, Timestamp};
 use std::time::Duration;

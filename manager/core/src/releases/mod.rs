@@ -5,7 +5,6 @@
 //!
 //! | Module | Decides |
 //! | --- | --- |
-//! | `record` | what is stored, and for how long |
 //! | `start` | whether a deployment makes a release, and which services it follows |
 //! | `order` | what an update waits for |
 //! | `batch` | which updates are applied together |
@@ -16,7 +15,6 @@
 mod batch;
 mod drive;
 mod order;
-mod record;
 mod rollback;
 mod start;
 #[cfg(test)]
@@ -24,8 +22,6 @@ mod tests;
 mod verdict;
 
 pub(crate) use drive::decide;
-pub(crate) use order::unmet_dependency;
 pub use order::{is_step, waiting_for};
-pub use record::{Failure, History, Options, Origin, Outcome, Phase, Progress, Release};
 pub use rollback::{RollbackError, rollback};
 pub use start::{Deployment, Started, deploy};

@@ -1,9 +1,11 @@
 //! What the update of a service waits for.
 
-use super::{Phase, Release, verdict};
-use crate::{stacks::conditions, state::State};
-use proto::model::{Name, StackCondition, StackDependency, StackSpec};
-use std::collections::BTreeSet;
+use super::verdict;
+use crate::{
+    queries::{conditions, dependencies::unmet_dependency},
+    state::{State, records::releases::Release},
+};
+use proto::model::{Name, StackCondition, StackSpec};
 
 /// Returns whether another service of the stack waits for this one to complete.
 pub fn is_step(spec: &StackSpec, service: &Name) -> bool {
@@ -33,46 +35,8 @@ pub(super) fn blocker(state: &State, release: &Release, name: &Name) -> Option<S
     Some(format!("waiting for {}", conditions::in_words(unmet)))
 }
 
-/// Returns the nearest dependency that the release changes, and that does not meet its condition yet.
-pub(crate) fn unmet_dependency<'a>(
-    state: &State,
-    release: &'a Release,
-    name: &Name,
-) -> Option<&'a StackDependency> {
-    dependencies(&release.spec, name).into_iter().find(|it| !is_met(state, release, it))
-}
-
 /// Returns a step whose attempt started before the release, and is still running.
 pub(super) fn earlier_step<'a>(state: &'a State, release: &Release) -> Option<&'a Name> {
     let mut tasks = release.awaited_tasks.iter().filter_map(|&id| state.task(id));
     tasks.find(|task| verdict::is_executing(task)).map(|task| &task.spec.name)
-}
-
-/// Returns the direct and transitive dependencies of a service, nearest first.
-pub(super) fn dependencies<'a>(spec: &'a StackSpec, service: &Name) -> Vec<&'a StackDependency> {
-    let direct = |name: &Name| -> &'a [StackDependency] {
-        spec.services.iter().find(|one| one.spec.name == *name).map_or(&[], |one| &one.depends_on)
-    };
-    let mut found: Vec<&StackDependency> = direct(service).iter().collect();
-    let (mut visited, mut next) = (BTreeSet::new(), 0);
-    while let Some(&dependency) = found.get(next) {
-        if visited.insert(&dependency.service) {
-            found.extend(direct(&dependency.service));
-        }
-        next += 1;
-    }
-    found
-}
-
-/// Returns whether a dependency meets its condition with the release's spec. One that the release does not change always does.
-fn is_met(state: &State, release: &Release, dependency: &StackDependency) -> bool {
-    match release.progress.services.get(&dependency.service) {
-        None | Some(Phase::Done) => true,
-        Some(Phase::Waiting) => false,
-        Some(&Phase::Applied { revision, .. }) => {
-            let service = state.service_named(&dependency.service);
-            service.is_some_and(|it| !verdict::is_reverted(it, revision))
-                && conditions::is_met(state, dependency)
-        }
-    }
 }

@@ -1,13 +1,16 @@
 //! Restores an earlier release of a stack.
 
-use super::{Origin, Release, Started, batch, start, verdict};
+use super::{Started, batch, start, verdict};
 use crate::{
     requests::{
         registry_login,
         stack::{self, NewIds, Selection},
     },
     stacks,
-    state::{Change, State},
+    state::{
+        Change, State,
+        records::releases::{Origin, Release},
+    },
 };
 use proto::model::{
     Content, IdSource, Name, PayloadKind, PayloadName, Problems, RolloutConfig, RolloutOrder, RolloutState,

@@ -1,7 +1,6 @@
 //! Turns a deployment into a release.
 
 use super::{
-    Options, Origin, Outcome, Phase, Progress, Release,
     batch::{self, Batch},
     order, verdict,
 };
@@ -10,7 +9,10 @@ use crate::{
         client_data, registry_login,
         stack::{self, Action, Applied, NewIds, Selection, StackObject},
     },
-    state::{Change, Expect, ObjectId, State, Transaction},
+    state::{
+        Change, Expect, ObjectId, State, Transaction,
+        records::releases::{Options, Origin, Outcome, Phase, Progress, Release},
+    },
 };
 use proto::model::{Content, Name, Problems, RegistryLogin, Service, Stack, StackSpec, TaskId, Timestamp};
 use std::{

@@ -3,7 +3,10 @@
 use super::*;
 use crate::{
     requests::{service::Control, stack as requests},
-    state::State,
+    state::{
+        State,
+        records::releases::{Failure, Options, Origin, Outcome, Progress, Release},
+    },
     testing::{BROKEN_IMAGE, ServiceBuilder, StackBuilder, TestHarness, node, service, stack},
 };
 use proptest::prelude::*;

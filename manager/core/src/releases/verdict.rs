@@ -2,7 +2,7 @@
 
 use super::order;
 use crate::{
-    stacks::conditions,
+    queries::{conditions, dependencies::is_reverted},
     state::{Change, State},
 };
 use proto::model::{
@@ -44,14 +44,6 @@ pub(super) fn is_executing(task: &Task) -> bool {
 
 pub(super) fn has_completed(state: &State, service: &Service) -> bool {
     conditions::meets(state, service, StackCondition::Completed)
-}
-
-/// Returns whether a service has been rolled back since `revision`.
-pub(super) fn is_reverted(service: &Service, revision: u64) -> bool {
-    let rollbacks = [RolloutState::RollingBack, RolloutState::RolledBack, RolloutState::RollbackPaused];
-    service.revision.number > revision
-        && (service.revision.restores.is_some()
-            || service.rollout.as_ref().is_some_and(|it| rollbacks.contains(&it.state)))
 }
 
 /// Judges a service that got the release's spec as `revision`, in a release that started at `since`.

@@ -4,7 +4,7 @@
 //! and so are the names that tasks have by themselves. A name server looks for both before it looks for aliases with dots.
 
 use super::network::connected;
-use crate::{networks, state::State};
+use crate::state::{State, derived::services::uses_network};
 use proto::model::{Alias, Name, Network, NetworkAttachment, NetworkId, Service, SlotKey, TaskId};
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -168,7 +168,7 @@ fn form_of_tasks(name: &str) -> Option<&'static str> {
 
 /// The services that are in a network now and to stay.
 fn services<'a>(state: &'a State, network: &'a Network) -> impl Iterator<Item = &'a Arc<Service>> {
-    let is_in = |service: &&Arc<Service>| !service.removing && networks::uses(network, &service.spec);
+    let is_in = |service: &&Arc<Service>| !service.removing && uses_network(network, &service.spec);
     state.services_in(network.id).filter(is_in)
 }
 

@@ -8,9 +8,15 @@ use super::{
 };
 use crate::{
     encryption::{self, DataPathError},
-    networks,
-    routes::{self, RouteError},
-    state::{Refusal, State, Transaction},
+    networks, routes,
+    state::{
+        Refusal, State, Transaction,
+        invariants::{
+            route_claims::{check_cluster_put, check_request},
+            route_error::RouteError,
+            route_secrets::of_settings,
+        },
+    },
     updater,
 };
 use proto::model::{
@@ -89,9 +95,9 @@ fn check_edge(state: &State, changed: &Cluster) -> Result<(), SettingsError> {
     let new = &changed.spec.edge;
     let Some(old) = state.cluster().map(|it| &it.spec.edge).filter(|old| *old != new) else { return Ok(()) };
     check_ingress_level(changed.feature_level)?;
-    routes::check_cluster_put(state, changed, &[])?;
+    check_cluster_put(state, changed, &[])?;
     dns_zone::check_settings(changed)?;
-    for (_, name) in routes::of_settings(new) {
+    for (_, name) in of_settings(new) {
         if let Some(secret) = state.payload_named(PayloadKind::Secret, name) {
             needs::leaving_payload(state, secret, |_| false)?;
         }
@@ -124,7 +130,7 @@ fn with_translated_spec(state: &State, service: &Service, now: Timestamp) -> Res
     }
     node_support::check_service(state, Some(&service.spec), &spec)?;
     let updated = updater::begin_side_update(service, route::resolved(state, spec)?, now);
-    routes::check_request(state, Some(service), &updated)?;
+    check_request(state, Some(service), &updated)?;
     ports::claim(state, Some(service), updated)
 }
 

@@ -9,8 +9,7 @@ use crate::{
     allocator::no_free_address,
     ipam::Numbers,
     networks::hidden_by,
-    orchestrator::slots::holds_node,
-    state::{Change, Expect, ObjectId, State, Transaction},
+    state::{Change, Expect, ObjectId, State, Transaction, derived::tasks::holds_node},
 };
 use proto::model::{
     Alias, DesiredState, Network, NetworkAddress, NetworkKind, NodeId, Task, TaskConnection, TaskNetwork,

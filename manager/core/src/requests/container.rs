@@ -1,10 +1,10 @@
 //! Which container a person means, and what may be done in it.
 
-use super::{
-    find::{self, FindError},
-    policy::{self, NotAllowed},
+use super::policy::{self, NotAllowed};
+use crate::{
+    queries::find::{self, FindError},
+    state::State,
 };
-use crate::state::State;
 use proto::model::{NodeId, Permission, Task, TaskId, TaskState};
 use std::sync::Arc;
 

@@ -2,9 +2,14 @@
 
 use super::service::ServiceError;
 use crate::{
-    backups,
-    orchestrator::{budget::as_seen, runs},
-    state::{Change, State, Transaction},
+    queries::{backups, budget::as_seen},
+    state::{
+        Change, State, Transaction,
+        derived::{
+            claims::{self, mounted_name},
+            tasks::runs,
+        },
+    },
     volumes::{self, Sharing},
 };
 use proto::model::{Service, Slot, SlotKey};
@@ -36,8 +41,8 @@ pub fn leave(state: &State, service: &Service, slot: Option<Slot>) -> Result<Tra
         });
     }
     for &slot in &away {
-        let mut names = volumes::claims(&service.spec)
-            .filter_map(|claim| volumes::mounted_name(claim.source, name, slot));
+        let mut names =
+            claims::claims(&service.spec).filter_map(|claim| mounted_name(claim.source, name, slot));
         names.try_for_each(|volume| backups::check_idle(state, &volume))?;
     }
     let left = away.iter().map(|&slot| Change::LeaveData { service: service.id, slot });
@@ -56,7 +61,7 @@ pub fn leave(state: &State, service: &Service, slot: Option<Slot>) -> Result<Tra
         {
             return Err(ServiceError::DataStillNeeded {
                 task: format!("{name}.{}", away[0]),
-                data: volumes::describe(&data),
+                data: claims::describe(&data),
             });
         }
     }

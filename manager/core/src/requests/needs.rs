@@ -1,9 +1,9 @@
 //! What a service needs of the cluster: networks, secrets and configs that are there, and there to stay.
 
 use super::service::ServiceError;
-use crate::{
-    payloads, routes,
-    state::{Expect, ObjectId, State},
+use crate::state::{
+    Expect, ObjectId, State,
+    invariants::{payloads, route_secrets::secrets_of},
 };
 use proto::model::{NetworkId, Payload, ServiceSpec, Stack, TaskNetwork, stack::stack_of};
 use std::collections::BTreeSet;
@@ -59,7 +59,7 @@ fn gained_payloads<'a>(
     spec: &'a ServiceSpec,
 ) -> Vec<&'a Payload> {
     let of_tasks = payloads::of(spec).filter_map(|id| state.payload(id));
-    let all = of_tasks.chain(routes::secrets_of(state, spec)).map(|payload| &**payload);
+    let all = of_tasks.chain(secrets_of(state, spec)).map(|payload| &**payload);
     all.filter(|payload| !before.is_some_and(|before| payloads::is_used_by(before, payload))).collect()
 }
 

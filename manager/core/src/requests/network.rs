@@ -4,7 +4,7 @@ use super::node_support::{self, NeedsUpgrade};
 use crate::{
     ipam::{self, IpamError},
     networks,
-    state::{Change, Expect, IpamOwner, ObjectId, State, Transaction},
+    state::{Change, Expect, IpamOwner, ObjectId, State, Transaction, derived::services::uses_network},
 };
 use proto::model::{
     AttachedContainer, EncryptionStage, Network, NetworkId, NetworkSpec, ParentLink, Task, Timestamp,
@@ -160,7 +160,7 @@ pub fn remove(state: &State, network: &Network) -> Result<Transaction, NetworkEr
     let name = network.spec.name.to_string();
     let users: Vec<_> = state.services_in(network.id).collect();
     if !users.is_empty() {
-        let may_go_back = users.iter().any(|service| !networks::uses(network, &service.spec));
+        let may_go_back = users.iter().any(|service| !uses_network(network, &service.spec));
         let services = users.iter().map(|service| format!("service `{}`", service.spec.name)).collect();
         if users.iter().all(|service| service.removing) {
             return Err(NetworkError::HeldByServices { name, services });

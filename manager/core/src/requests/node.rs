@@ -5,7 +5,7 @@ use crate::{
         fence,
         membership::{self, MembershipError},
     },
-    networks,
+    networks, node_removal,
     orchestrator::taints,
     state::{Change, Expect, ObjectId, State, Transaction},
 };
@@ -103,7 +103,7 @@ pub fn remove(
     now: Timestamp,
 ) -> Result<Vec<Transaction>, NodeError> {
     membership::check_removal(node, force)?;
-    Ok(membership::removal(state, node, now))
+    Ok(node_removal::removal(state, node, now))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! The leader does this, because clients see neither registry credentials, nor volume passwords, nor volume bindings.
 
-use crate::{state::State, volumes::claims};
+use crate::state::{State, derived::claims::claims};
 use proto::{
     model::{
         ContainerSpec, JobConfig, MountKind, Name, NodeId, Probe, ProbeKind, RestartCondition, Service,

@@ -2,8 +2,10 @@
 
 use super::node_support::{self, NeedsUpgrade};
 use crate::{
-    payloads, routes,
-    state::{Change, Expect, ObjectId, State, Transaction},
+    state::{
+        Change, Expect, ObjectId, State, Transaction,
+        invariants::{payloads, route_secrets::setting_that_uses},
+    },
     updater,
 };
 use proto::model::{
@@ -225,7 +227,7 @@ pub(super) fn with_editions(spec: &ServiceSpec, editions: &BTreeMap<PayloadId, u
 
 /// Removes a secret or config that nothing uses.
 pub fn remove(state: &State, payload: &Payload) -> Result<Transaction, PayloadError> {
-    if let Some(option) = routes::setting_that_uses(state, payload) {
+    if let Some(option) = setting_that_uses(state, payload) {
         return Err(PayloadError::InSettings { name: payload.spec.name.to_string(), option });
     }
     let users: Vec<_> = payloads::users(state, payload.id).collect();

@@ -2,8 +2,11 @@
 
 use super::service::ServiceError;
 use crate::{
-    networks::ports::{PortNumber, choose, clash, gained, user_of},
-    state::State,
+    networks::ports::{choose, user_of},
+    state::{
+        State,
+        invariants::ports::{PortNumber, clash, gained},
+    },
 };
 use proto::model::{PortMode, PublishedPort, Service, ServiceMode};
 use std::{collections::BTreeSet, sync::Arc};
@@ -55,7 +58,7 @@ fn is_wherever(global: &Arc<Service>, service: &Service) -> bool {
 mod tests {
     use crate::{
         requests::service::{create, rollback},
-        state::Refusal,
+        state::{Refusal, invariants::ports},
         testing::{BROKEN_IMAGE, TestHarness, node, service},
         updater::GoBack,
     };
@@ -72,10 +75,7 @@ mod tests {
     }
 
     fn numbers(harness: &TestHarness, id: ServiceId) -> Vec<u16> {
-        crate::networks::ports::published(&harness.service(id))
-            .filter_map(|port| port.published)
-            .map(Into::into)
-            .collect()
+        ports::published(&harness.service(id)).filter_map(|port| port.published).map(Into::into).collect()
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Locates the errors of service and network requests in their specs.
 
 use super::{aliases::AliasError, network::NetworkError, service::ServiceError};
-use crate::routes::RouteError;
+use crate::state::invariants::route_error::RouteError;
 use proto::{
     model::{
         PayloadKind, Problem, Problems,

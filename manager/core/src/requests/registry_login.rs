@@ -5,7 +5,7 @@ use crate::state::{Change, Expect, ObjectId, State, Transaction};
 use proto::{
     convert::{ImageReferenceError, check_image_reference, registry_of},
     image_reference::CLUSTER_REGISTRY,
-    model::{Cluster, Name, RegistryLogin, Service, SharedLogin, Task, Timestamp},
+    model::{Cluster, Name, RegistryLogin, Service, SharedLogin, Timestamp},
 };
 use std::collections::BTreeMap;
 
@@ -66,23 +66,6 @@ pub fn unshare(state: &State, registry: &str, now: Timestamp) -> Result<Transact
     Ok(Transaction::of_cluster(changed, now))
 }
 
-/// Who asks for a task's image: its service's own login goes before the cluster's.
-pub fn login_for<'a>(state: &'a State, task: &Task) -> Option<&'a RegistryLogin> {
-    login_of(state, state.service(task.service).map(AsRef::as_ref), &task.spec.task.container.image)
-}
-
-/// Returns the credentials for an image: the service's own, or else the cluster's.
-pub fn login_of<'a>(
-    state: &'a State,
-    service: Option<&'a Service>,
-    image: &str,
-) -> Option<&'a RegistryLogin> {
-    let registry = registry_of(image);
-    let own = service.and_then(|service| service.registry_login.as_ref());
-    let shared = || Some(&state.cluster()?.registry_logins.get(registry)?.login);
-    own.filter(|login| login.registry == registry).or_else(shared)
-}
-
 /// Gives services, by name, the logins for their images: those that a transaction changes, and others that have another one.
 /// A service that is not named keeps what it has.
 pub fn give(state: &State, transaction: &mut Transaction, logins: &BTreeMap<Name, RegistryLogin>) {
@@ -110,6 +93,7 @@ pub fn give(state: &State, transaction: &mut Transaction, logins: &BTreeMap<Name
 mod tests {
     use super::*;
     use crate::{
+        queries::credentials::login_for,
         requests::service::update,
         testing::{TestHarness, node, service},
     };

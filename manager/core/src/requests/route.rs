@@ -2,9 +2,15 @@
 
 use super::service::ServiceError;
 use crate::{
-    certificates, networks,
-    routes::{self, RouteError},
-    state::State,
+    certificates, networks, routes,
+    state::{
+        State,
+        invariants::{
+            route_claims::{check_cancel, check_request},
+            route_error::RouteError,
+            route_ownership::may_roll_back,
+        },
+    },
     updater,
 };
 use proto::{
@@ -31,7 +37,7 @@ impl Claims {
         service: &Service,
     ) -> Result<(), ServiceError> {
         match self {
-            Claims::Checked => Ok(routes::check_request(state, before, service)?),
+            Claims::Checked => Ok(check_request(state, before, service)?),
             Claims::Deferred => Ok(()),
         }
     }
@@ -81,7 +87,7 @@ pub(super) fn translated_again(
 /// Translates the labels of the spec that a cancellation or an automatic rollback would restore. Its routes are claimed now,
 /// because an automatic rollback must not fail.
 pub(super) fn with_translated_previous(state: &State, service: Service) -> Result<Service, ServiceError> {
-    let Some(previous) = service.previous.as_ref().filter(|_| routes::may_roll_back(&service)) else {
+    let Some(previous) = service.previous.as_ref().filter(|_| may_roll_back(&service)) else {
         return Ok(service);
     };
     let spec = routes::with_label_routes(state, ServiceSpec::clone(&previous.spec));
@@ -89,7 +95,7 @@ pub(super) fn with_translated_previous(state: &State, service: Service) -> Resul
         return Ok(service);
     }
     let spec = resolved(state, spec)?;
-    routes::check_cancel(state, &service, &Service { spec: Arc::new(spec.clone()), ..service.clone() })?;
+    check_cancel(state, &service, &Service { spec: Arc::new(spec.clone()), ..service.clone() })?;
     Ok(updater::with_previous_spec(service, spec))
 }
 

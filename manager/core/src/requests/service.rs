@@ -13,15 +13,21 @@ use super::{
     volume_passwords,
 };
 use crate::{
-    cluster::features::stores_reasons,
     cron,
-    networks::{
-        self,
-        ports::{Clash, NoPortLeft, PortNumber},
+    networks::{self, ports::NoPortLeft},
+    queries::{
+        backups,
+        budget::{self, Stuck},
+        features::stores_reasons,
     },
-    orchestrator::budget::{self, Stuck},
-    routes::{self, RouteError},
-    state::{Change, Expect, ObjectId, State, Transaction},
+    state::{
+        Change, Expect, ObjectId, State, Transaction,
+        invariants::{
+            ports::{Clash, PortNumber},
+            route_claims::{check_cancel, check_request},
+            route_error::RouteError,
+        },
+    },
     updater::{self, ControlError, GoBack, RollbackError},
 };
 use proto::model::{
@@ -242,7 +248,7 @@ pub enum ServiceError {
     AtItsData(String),
     /// An operation is using one of its volumes.
     #[error(transparent)]
-    VolumeBusy(#[from] crate::backups::Busy),
+    VolumeBusy(#[from] backups::Busy),
     /// `leave-data` would not change where a task must run.
     #[error(
         "{task} cannot leave {data}, which is in use or available on its node: stop the other services that use it, exclude that \
@@ -374,7 +380,7 @@ pub fn rollback(
     check_present(service)?;
     check_not_edge(service)?;
     let restored = route::translated_again(state, updater::begin_rollback(service, back, now)?, now)?;
-    routes::check_request(state, Some(service), &restored)?;
+    check_request(state, Some(service), &restored)?;
     come_back(state, service, cron::updated(Some(service), restored, now))
 }
 
@@ -412,7 +418,7 @@ pub fn control(
         Control::Promote => Ok(put(service.version, updater::promote(service)?)),
         Control::Cancel => {
             let restored = updater::cancel(service, now)?;
-            routes::check_cancel(state, service, &restored)?;
+            check_cancel(state, service, &restored)?;
             come_back(state, service, restored)
         }
     }

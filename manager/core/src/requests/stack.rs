@@ -7,8 +7,12 @@ use super::{
     stack_kept, stack_kernel_options, stack_payloads,
 };
 use crate::{
+    queries::conditions,
     routes, stacks,
-    state::{Change, Expect, ObjectId, State, Transaction},
+    state::{
+        Change, Expect, ObjectId, State, Transaction,
+        invariants::route_claims::{check_request, displaced_edge},
+    },
 };
 use proto::{
     model::{
@@ -182,14 +186,14 @@ pub(crate) fn apply_selected(
     for one in &mut spec.services {
         work.find_contents(&spec.name, &mut one.spec);
     }
-    stacks::check(&spec, &mut work.problems);
+    conditions::check(&spec, &mut work.problems);
     let mut waiting: BTreeSet<ServiceId> = known.map(|stack| stack.waiting.clone()).unwrap_or_default();
     for one in spec.services.iter().filter(|one| !selection.skipped.contains(&one.spec.name)) {
         // The network's own error is the cause, and already fails the deployment.
         if one.spec.task.attachments.iter().any(|attachment| rejected.contains(&attachment.network)) {
             continue;
         }
-        if let Some(edge) = routes::displaced_edge(&work.scratch, &one.spec) {
+        if let Some(edge) = displaced_edge(&work.scratch, &one.spec) {
             let removal = service::remove(edge, now);
             work.take(Ok::<_, Problems>(removal), "STACK");
         }
@@ -460,7 +464,7 @@ impl Work {
         let has_completed = || {
             present.spec.task.restart.condition != RestartCondition::Any
                 && present.replicas() != Some(0)
-                && stacks::conditions::meets(&self.scratch, &present, StackCondition::Completed)
+                && conditions::meets(&self.scratch, &present, StackCondition::Completed)
         };
         if *present.spec == spec && (!is_paused || has_completed()) {
             self.note(&spec.name, Action::None, object);
@@ -497,7 +501,7 @@ impl Work {
             let Some(service) = self.scratch.service_named(&one.spec.name) else { continue };
             let known = before.service(service.id).map(|known| &**known);
             if known.is_none_or(|known| known.spec_version != service.spec_version) {
-                let checked = routes::check_request(&self.scratch, known, service);
+                let checked = check_request(&self.scratch, known, service);
                 self.problems.take_within(
                     &ErrorObject::new("service", &one.spec.name),
                     checked.map_err(ServiceError::Route),

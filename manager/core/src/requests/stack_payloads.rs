@@ -5,8 +5,11 @@ use super::{
     stack::{Action, NewIds, StackObject, Work, note_others},
 };
 use crate::{
-    payloads, routes, stacks,
-    state::{State, Transaction},
+    stacks,
+    state::{
+        State, Transaction,
+        invariants::{payloads, route_secrets::setting_that_uses},
+    },
 };
 use proto::{
     model::{
@@ -157,7 +160,7 @@ impl Work {
 /// Adds a problem if a secret or config that is removed with a stack is in use outside of it.
 pub(super) fn check_leaving(state: &State, stack: &Name, payload: &Payload, problems: &mut Problems) {
     let subject = ErrorObject::new(payload.spec.kind, &payload.spec.name);
-    if let Some(option) = routes::setting_that_uses(state, payload) {
+    if let Some(option) = setting_that_uses(state, payload) {
         let message =
             format!("it is in use by the cluster's settings: change `shoal swarm update {option}` first");
         problems.add(&subject, message);

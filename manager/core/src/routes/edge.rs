@@ -3,48 +3,31 @@
 //! It is the only spec that a reconcile loop writes. The spec follows from the cluster's settings, except for `force_update`,
 //! which an admin may raise.
 
-use super::claims::check_edge_can_start;
 use crate::{
     Decision,
     decision::unchanged,
-    networks::ports::PortNumber,
-    orchestrator::{edge::is_eligible, new_task, slots::is_live},
-    state::{Change, State},
+    orchestrator::new_task,
+    queries::edge::is_eligible,
+    state::{
+        Change, State,
+        derived::{
+            edge_service::{EDGE_PORTS, HTTPS_PORT, NAME, edge_service},
+            tasks::is_live,
+        },
+        invariants::{ports::PortNumber, route_claims::check_edge_can_start},
+    },
     updater,
 };
 use proto::model::{
-    ContainerSpec, DesiredState, EdgeSpec, EndpointMode, FailureAction, Id, IdSource, JobConfig, Name,
-    NodeDescription, NodeId, PortProtocol, PortTraffic, Preemption, Priority, Probe, ProbeKind,
-    PublishedPort, RestartPolicy, RolloutConfig, RolloutOrder, Service, ServiceMode, ServiceSpec, SlotKey,
-    TaskSpec, Timestamp,
-    edge::{EDGE_GRACE_PERIOD, EDGE_SERVICE},
-    priority::PRIORITIES,
+    ContainerSpec, DesiredState, EdgeSpec, EndpointMode, FailureAction, Id, IdSource, JobConfig,
+    NodeDescription, NodeId, PortTraffic, Preemption, Priority, Probe, ProbeKind, PublishedPort,
+    RestartPolicy, RolloutConfig, RolloutOrder, Service, ServiceMode, ServiceSpec, SlotKey, TaskSpec,
+    Timestamp, edge::EDGE_GRACE_PERIOD, priority::PRIORITIES,
 };
-use std::{
-    collections::BTreeMap,
-    num::NonZeroU16,
-    sync::{Arc, LazyLock},
-    time::Duration,
-};
-
-const HTTP_PORT: NonZeroU16 = NonZeroU16::new(80).expect("80 is not zero");
-const HTTPS_PORT: NonZeroU16 = NonZeroU16::new(443).expect("443 is not zero");
-
-/// The ports that the edge service publishes.
-pub(super) const EDGE_PORTS: [PortNumber; 2] = [
-    PortNumber { protocol: PortProtocol::Tcp, number: HTTP_PORT },
-    PortNumber { protocol: PortProtocol::Tcp, number: HTTPS_PORT },
-];
+use std::{collections::BTreeMap, time::Duration};
 
 /// The time that a proxy has to exit after its own grace period.
 const EXIT_MARGIN: Duration = Duration::from_secs(5);
-
-static NAME: LazyLock<Name> = LazyLock::new(|| EDGE_SERVICE.parse().expect("it is a valid name"));
-
-/// Returns the edge service, unless it is being removed. Without routes, a user's service may have its name.
-pub fn edge_service(state: &State) -> Option<&Arc<Service>> {
-    state.service_named(&NAME).filter(|service| service.spec.task.edge)
-}
 
 /// Creates, updates or removes the edge service.
 pub(crate) fn decide(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> Decision {

@@ -1,9 +1,11 @@
 //! The addresses that the edge name should have: those of the nodes whose proxies are ready, with hysteresis.
 
-use super::edge_service;
 use crate::{
-    orchestrator::{budget::serves, slots::is_live},
-    state::State,
+    queries::budget::serves,
+    state::{
+        State,
+        derived::{edge_service::edge_service, tasks::is_live},
+    },
 };
 use proto::model::{Availability, Node, NodeState, Timestamp, dns_zone::PUBLIC_ADDR_LABEL};
 use std::{

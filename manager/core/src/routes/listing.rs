@@ -1,14 +1,17 @@
 //! The list of routes that users see.
 
 use super::{
-    edge_service, forward_auth, is_backend,
+    forward_auth,
     sites::{builtin_route, routes_on},
     traefik,
 };
 use crate::{
-    authz, certificates, networks,
-    orchestrator::{budget::serves, slots::is_live},
-    state::{ObjectId, State},
+    certificates, networks,
+    queries::{backends::is_backend, budget::serves, ownership::is_own},
+    state::{
+        ObjectId, State,
+        derived::{edge_service::edge_service, tasks::is_live},
+    },
 };
 use proto::{
     model::{
@@ -21,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Lists the routes that a user may see; `None` is root. `now` is the wall clock, against which certificates are judged.
 pub fn list(state: &State, user: Option<&User>, now: Timestamp) -> wire::ListRoutesResponse {
-    let sees = |object| user.is_none_or(|user| authz::is_own(user, state, object));
+    let sees = |object| user.is_none_or(|user| is_own(user, state, object));
     let listed = |route: &Route| wire::ListedRoute {
         route: Some(route.into()),
         certificate: certificates::status(state, &route.host, now).filter(|_| route.tls != RouteTls::Off),

@@ -2,8 +2,8 @@
 
 use crate::{
     allocator::no_free_address,
-    ipam::{Numbers, host_index, is_usable},
-    state::{Change, IpamOwner, State},
+    ipam::{Numbers, host_index},
+    state::{Change, IpamOwner, State, invariants::addresses::is_usable},
 };
 use proto::model::{Network, NetworkAddress, NetworkId, NetworkKind, NodeId, TaskSpec};
 use std::{

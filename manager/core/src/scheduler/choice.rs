@@ -10,7 +10,10 @@ use super::{
     pools::{Pools, Source},
     rules::Says,
 };
-use crate::{orchestrator::taints, state::State, updater::canary};
+use crate::{
+    queries::taints,
+    state::{State, derived::services::slot_spec},
+};
 use proto::model::{GenericResources, Node, NodeId, Service, SlotKey, affinity::WEIGHT_MAX};
 
 impl Need<'_> {
@@ -106,7 +109,7 @@ pub(super) fn take_best<'a>(
 
 /// What the soft rules weigh together that one more task for a slot would break on a node; `None` if a hard one forbids it there.
 pub(crate) fn regret(state: &State, service: &Service, slot: SlotKey, node: &Node) -> Option<u32> {
-    let (spec, _) = canary::wanted(service, slot);
+    let (spec, _) = slot_spec(service, slot);
     let rules = AffinityPeers::new(state, [&**spec]).turn_to(service.id, spec);
     let need = Need::of_spec(service.id, spec, Vec::new(), &[]).under(rules);
     let is_forbidden = need.rules.forbidding(node).next().is_some();

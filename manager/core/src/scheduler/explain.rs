@@ -6,8 +6,8 @@ use super::{
 };
 use crate::{
     amounts::{bytes, cpus},
-    orchestrator::{placement::pressure, taints},
-    volumes,
+    queries::{placement::pressure, taints},
+    state::derived::claims,
 };
 use proto::model::{DeviceChoice, Reservations, RolloutOrder, Task};
 use std::{
@@ -87,7 +87,7 @@ pub(super) fn own_node_unfit(room: &NodeCapacity<'_>, need: &Need<'_>, unfit: &U
 
 /// Explains why a task cannot run on the node that has its data.
 pub(super) fn away_from_data(room: &NodeCapacity<'_>, task: &Task, volume: &str, why: &str) -> String {
-    let volume = volumes::describe(volume);
+    let volume = claims::describe(volume);
     with_leave_data(&format!("cannot return to its data ({volume} on node {}): {why}", name(room)), task)
 }
 
@@ -120,7 +120,7 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
         Unfit::Paused => "paused".to_owned(),
         Unfit::Disconnected => "disconnected".to_owned(),
         Unfit::Data => {
-            let volume = need.data.as_ref().map(|(name, _)| volumes::describe(name)).unwrap_or_default();
+            let volume = need.data.as_ref().map(|(name, _)| claims::describe(name)).unwrap_or_default();
             format!("{} the task's data ({volume})", one_or_more("lacks", "lack"))
         }
         Unfit::Pressure => {

@@ -2,15 +2,16 @@
 
 #[cfg(test)]
 use super::node_capacity::LOOKS;
+
 use super::{
     addresses::Scarce,
     node_capacity::NodeCapacity,
     rules::{Rules, Says},
 };
 use crate::{
-    networks::{hidden_by, ports::PortNumber},
-    orchestrator::{placement, taints},
-    state::{State, host_ports},
+    networks::hidden_by,
+    queries::{placement, taints},
+    state::{State, host_ports, invariants::ports::PortNumber},
     volumes::Nodes,
 };
 use proto::model::{

@@ -11,11 +11,12 @@ use super::{
     preemption, returning,
 };
 use crate::{
-    liveness::Liveness,
     networks::{lacks_vip, networks_of},
-    orchestrator::slots::is_live,
-    state::State,
-    updater::canary,
+    queries::contacts::Liveness,
+    state::{
+        State,
+        derived::{claims, services::slot_spec, tasks::is_live},
+    },
     volumes::{self, Sharing},
 };
 use proto::model::{NodeId, Service, ServiceMode, SlotKey, TaskState, Timestamp};
@@ -52,7 +53,7 @@ pub fn fits(
     now: Timestamp,
 ) -> Result<Vec<NodeFit>, String> {
     let slot = next_slot(state, service);
-    let (spec, task_version) = canary::wanted(service, slot);
+    let (spec, task_version) = slot_spec(service, slot);
     if let Some(network) = lacks_vip(state, service, spec) {
         return Err(format!("the service has no VIP in network {} yet", network.spec.name));
     }
@@ -67,7 +68,7 @@ pub fn fits(
     if !is_global {
         need = need.avoiding_failures(state, task_version, now);
     }
-    if !is_global && volumes::claims(spec).next().is_some() {
+    if !is_global && claims::claims(spec).next().is_some() {
         let location =
             volumes::locate(&Sharing::of(state), spec, slot).map_err(|missing| missing.to_string())?;
         returning::restrict(state, &rooms, &mut need, &location);
@@ -97,7 +98,7 @@ pub fn fits(
 /// The slot that one more task would be for. It matters only where slots have data of their own; otherwise it is one that
 /// nobody has yet, which gets what a new task gets.
 fn next_slot(state: &State, service: &Service) -> SlotKey {
-    let has_data = volumes::claims(&service.spec).next().is_some();
+    let has_data = claims::claims(&service.spec).next().is_some();
     if !has_data || !matches!(service.spec.mode, ServiceMode::Replicated { .. }) {
         return SlotKey::Replica(u32::MAX);
     }

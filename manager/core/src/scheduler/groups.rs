@@ -1,6 +1,6 @@
 //! Groups: the tasks that wait for a node, those that are alike together.
 
-use crate::{networks::lacks_vip, stacks, state::State};
+use crate::{networks::lacks_vip, queries::dependencies, state::State};
 use proto::model::{DesiredState, ServiceId, Task, TaskState};
 
 /// Tasks that are alike: there is at least one.
@@ -35,7 +35,7 @@ pub(super) fn of<'t, 'a>(state: &State, tasks: &'t [&'a Task]) -> Vec<Group<'t, 
     let has_vips = |task: &Task| {
         state.service(task.service).is_none_or(|service| lacks_vip(state, service, &task.spec).is_none())
     };
-    let waiting = stacks::waiting(state);
+    let waiting = dependencies::waiting(state);
     // Tasks of a service that is removed are about to go as well.
     let is_wanted = |id| state.service(id).is_none_or(|service| !service.removing);
     let may_go = |group: &Group<'_, '_>| {

@@ -46,21 +46,18 @@ mod trial;
 mod waiting;
 
 use crate::{
-    Decision, backups,
-    liveness::Liveness,
+    Decision,
     networks::networks_of,
-    state::{Change, State},
+    queries::contacts::Liveness,
+    state::{Change, State, invariants::holds::pending_reason},
     volumes::{self, Location, Sharing},
 };
-pub(crate) use affinity_peers::{is_followed, packs};
-pub(crate) use choice::regret;
-pub use fits::{NodeFit, fits};
-pub(crate) use trial::try_replacements;
-pub(crate) use waiting::Waiting;
-
 use addresses::Addresses;
 use affinity_peers::AffinityPeers;
+pub(crate) use affinity_peers::{is_followed, packs};
+pub(crate) use choice::regret;
 use filter::{Need, Unfit};
+pub use fits::{NodeFit, fits};
 use groups::{Group, Kind};
 use node_capacity::NodeCapacity;
 use node_set::NodeSet;
@@ -71,6 +68,8 @@ use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
 };
+pub(crate) use trial::try_replacements;
+pub(crate) use waiting::Waiting;
 
 /// Assigns pending tasks to nodes, or says why they find none.
 ///
@@ -346,7 +345,7 @@ impl<'a> Placing<'a> {
 
     /// Returns whether a volume operation keeps a task pending, and records the reason.
     fn report_hold(&mut self, task: &Task, node: Option<NodeId>) -> bool {
-        let Some(reason) = backups::pending_reason(self.state, task, node) else { return false };
+        let Some(reason) = pending_reason(self.state, task, node) else { return false };
         self.say(task, &reason);
         true
     }

@@ -3,9 +3,8 @@
 use super::filter::Need;
 use crate::{
     encryption,
-    liveness::Liveness,
-    orchestrator::slots::is_live,
-    state::{Load, State},
+    queries::contacts::Liveness,
+    state::{Load, State, derived::tasks::is_live},
 };
 use proto::model::{GenericResource, GenericResources, Node, NodeId, Reservations, ServiceId, Task};
 use std::{ops::Deref, sync::Arc};

@@ -4,7 +4,7 @@
 //! A service's tasks are counted when its turn comes, so nothing has to be kept of where all others have theirs.
 
 use super::{filter::Need, node_capacity::NodeCapacity};
-use crate::{liveness::Liveness, state::State};
+use crate::{queries::contacts::Liveness, state::State};
 use proto::model::{GenericResources, NodeId, ServiceId};
 use std::{
     collections::{BTreeMap, BTreeSet},

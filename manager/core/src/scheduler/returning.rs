@@ -6,9 +6,14 @@ use super::{
     node_capacity::NodeCapacity,
 };
 use crate::{
-    backups,
-    orchestrator::slots::{holds_node, is_live},
-    state::State,
+    queries::backups,
+    state::{
+        State,
+        derived::{
+            claims,
+            tasks::{holds_node, is_live},
+        },
+    },
     volumes::{self, Location, Nodes, Sharing},
 };
 use proto::model::{DesiredState, Network, NodeId, NodeState, ServiceSpec, Task, Template};
@@ -21,12 +26,12 @@ impl<'a> Placing<'a> {
         networks: &[&'a Network],
         has_others: bool,
     ) -> Vec<&'a Task> {
-        if tasks.first().is_none_or(|task| volumes::claims(&task.spec).next().is_none()) {
+        if tasks.first().is_none_or(|task| claims::claims(&task.spec).next().is_none()) {
             return tasks;
         }
         // Tasks that only read host paths all have the same location.
         let first = tasks[0];
-        if volumes::claims(&first.spec).all(|claim| !claim.binds && !Template::is_in(claim.source)) {
+        if claims::claims(&first.spec).all(|claim| !claim.binds && !Template::is_in(claim.source)) {
             let sharing = self.sharing.get_or_insert_with(|| Sharing::of(self.state));
             if let Ok(mut location) = volumes::locate(sharing, &first.spec, first.slot)
                 && location.group.is_empty()

@@ -5,7 +5,7 @@
 //! it holds on a node is one look-up, however many nodes and tasks there are. Where a rule is about the service's own tasks, the
 //! count goes on while they are placed.
 
-use crate::orchestrator::placement;
+use crate::queries::placement;
 use proto::model::{
     Affinity, AffinityTo, Constraint, MaxReplicasPer, Name, Node, NodeId, ServiceId, constraint::NodeKey,
 };

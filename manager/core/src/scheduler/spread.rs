@@ -11,7 +11,7 @@ use super::{
     node_capacity::NodeCapacity,
     node_set::NodeSet,
 };
-use crate::orchestrator::placement;
+use crate::queries::placement;
 use proto::model::{GenericResources, Preference};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,13 +1,12 @@
 //! Predicts where the replacements of a stop-first update would go, by scheduling them on a copy of the state.
 
 use crate::{
-    liveness::Liveness,
     networks::lacks_vip,
-    orchestrator::{
-        is_lost,
-        slots::{holds_node, is_live},
+    queries::contacts::Liveness,
+    state::{
+        Change, State, Transaction,
+        derived::tasks::{holds_node, is_live, is_lost},
     },
-    state::{Change, State, Transaction},
 };
 use proto::model::{NodeId, Service, SlotKey, TaskId, TaskState, TaskStatus, Timestamp};
 use std::collections::BTreeMap;

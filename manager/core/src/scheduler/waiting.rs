@@ -14,14 +14,17 @@ use super::{
     preemption::may_make_room,
 };
 use crate::{
-    liveness::Liveness,
     networks::networks_of,
-    orchestrator::{
-        slots::{holds_node, is_live},
-        volume_binding::kept_volumes,
+    queries::contacts::Liveness,
+    scope::PAUSE_MAX,
+    state::{
+        State,
+        derived::{
+            claims,
+            tasks::{holds_node, is_live},
+            volume_binding::kept_volumes,
+        },
     },
-    reconcile::PAUSE_MAX,
-    state::State,
     volumes,
 };
 use proto::model::{
@@ -163,7 +166,7 @@ impl<'a> News<'a> {
         if self.kinds.contains(&kind(task)) || was != priority || self.lowest.is_some_and(is_less) {
             return true;
         }
-        if volumes::claims(&task.spec).next().is_some()
+        if claims::claims(&task.spec).next().is_some()
             && !group.iter().all(|task| {
                 [before, now].iter().all(|state| volumes::is_settled(state, &task.spec, task.slot))
             })

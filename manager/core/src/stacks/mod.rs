@@ -5,24 +5,21 @@
 //! that a database which fails later does not take the services that need it along. Its tasks are made all the same, and
 //! report what they wait for. Later updates are ordered by [`crate::releases`].
 
-pub(crate) mod conditions;
-mod dry_run;
-pub mod ttl;
-
-pub(crate) use conditions::check;
-pub use dry_run::{DryRunTask, TASKS_MAX, foresee};
-
 use crate::{
-    Decision, payloads, releases,
-    state::{Change, Expect, IpamOwner, ObjectId, State},
+    Decision,
+    queries::dependencies::unmet,
+    state::{
+        Change, Expect, IpamOwner, ObjectId, State,
+        invariants::payloads,
+        records::volumes::{Owner, VolumeRecord},
+    },
+    volumes::{check_unneeded, is_defined_by_stack},
 };
 use proto::model::{
-    NetworkId, Payload, PayloadId, Service, ServiceId, Stack, StackDependency, Task, stack::stack_of,
+    NetworkId, Payload, PayloadId, Service, ServiceId, Stack, Task,
+    stack::{StackTtl, stack_of},
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 /// Lets services go whose dependencies have come far enough, and forgets networks, secrets, configs and stacks that are to
 /// go and that nothing needs any more.
@@ -44,9 +41,8 @@ pub fn decide(state: &State) -> Decision {
             stack.leaving_payloads.iter().copied().partition(is_needed);
         let there = gone.iter().filter(|&&id| state.payload(id).is_some());
         changes.extend(there.copied().map(Change::DeletePayload));
-        let nothing_left = leaving.is_empty()
-            && leaving_payloads.is_empty()
-            && ttl::volumes_to_remove(state, stack).is_empty();
+        let nothing_left =
+            leaving.is_empty() && leaving_payloads.is_empty() && volumes_to_remove(state, stack).is_empty();
         if stack.removing && nothing_left && services_of(state, stack).next().is_none() {
             changes.push(Change::DeleteStack(stack.id));
         } else if waiting != stack.waiting || leaving.len() != stack.leaving.len() || !gone.is_empty() {
@@ -57,20 +53,6 @@ pub fn decide(state: &State) -> Decision {
         decision.propose(expect, changes);
     }
     decision
-}
-
-/// The services that are not to be started yet, and what they wait for, in words.
-pub fn waiting(state: &State) -> BTreeMap<ServiceId, String> {
-    let mut waiting = BTreeMap::new();
-    for stack in state.stacks() {
-        for service in stack.waiting.iter().filter_map(|&id| state.service(id)) {
-            let unmet: Vec<String> = unmet(state, stack, service).map(conditions::in_words).collect();
-            if !unmet.is_empty() {
-                waiting.insert(service.id, format!("waiting for {}", unmet.join(" and for ")));
-            }
-        }
-    }
-    waiting
 }
 
 /// The services that belong to a stack, those included that are being removed.
@@ -92,20 +74,6 @@ pub fn payloads_of<'a>(state: &'a State, stack: &'a Stack) -> impl Iterator<Item
     state.payloads().filter(move |payload| stack_of(&payload.spec.labels) == Some(name))
 }
 
-/// Returns the direct dependencies that do not meet their conditions, or else one at any depth that the latest release awaits.
-fn unmet<'a>(
-    state: &'a State,
-    stack: &'a Stack,
-    service: &'a Service,
-) -> impl Iterator<Item = &'a StackDependency> {
-    let asked = stack.spec.services.iter().find(|one| one.spec.name == service.spec.name);
-    let dependencies = asked.into_iter().flat_map(|one| &one.depends_on);
-    let mut direct = dependencies.filter(move |it| !conditions::is_met(state, it)).peekable();
-    let release =
-        state.latest_release(stack.id).filter(|it| it.options.is_ordered && direct.peek().is_none());
-    direct.chain(release.and_then(|release| releases::unmet_dependency(state, release, &service.spec.name)))
-}
-
 /// Whether nothing is in a network, or on its way there: no service, no holder of an address, and no task that was made
 /// for an older spec and waits for a node.
 fn is_unused(state: &State, id: NetworkId) -> bool {
@@ -115,4 +83,18 @@ fn is_unused(state: &State, id: NetworkId) -> bool {
     state.services_in(id).next().is_none()
         && !state.held_in(id).any(|(_, holder)| !matches!(holder, IpamOwner::Node(_)))
         && !state.tasks().any(attaches)
+}
+
+/// Returns the copies that an expired stack has left to remove, once its services are gone.
+pub fn volumes_to_remove<'a>(state: &'a State, stack: &Stack) -> Vec<&'a VolumeRecord> {
+    let is_due = |ttl: &&StackTtl| ttl.removed_at.is_some() && services_of(state, stack).next().is_none();
+    let Some(ttl) = stack.ttl.as_ref().filter(is_due) else { return Vec::new() };
+    let owner = Owner::Stack(stack.spec.name.to_string());
+    let is_removable = |copy: &&VolumeRecord| {
+        copy.owner == owner
+            && copy.imported_at.is_none()
+            && is_defined_by_stack(state, copy)
+            && check_unneeded(state, &copy.name, copy.node, false).is_ok()
+    };
+    ttl.volumes.iter().flat_map(|name| state.volumes_named(name)).filter(is_removable).collect()
 }

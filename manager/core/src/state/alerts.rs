@@ -1,7 +1,9 @@
 //! Stores alerts, their channels and silences.
 
-use super::{ObjectId, Refusal, State};
-use crate::alerts::{AlertChange, Alerts};
+use super::{
+    ObjectId, Refusal, State,
+    records::alerts::{AlertChange, Alerts},
+};
 use std::sync::Arc;
 
 impl State {

@@ -1,8 +1,7 @@
 //! Who did what: written with the changes themselves, so that neither is there without the other, and never changed. The
 //! oldest records go when there are too many.
 
-use super::{State, btree::Map};
-use crate::cluster::membership::name_of;
+use super::{State, btree::Map, derived::nodes::name_of};
 use proto::model::{Node, Timestamp, cluster::AUDIT_BYTES};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};

@@ -1,9 +1,11 @@
 //! Stores the records of volume backups, and keeps them in step with volumes, stacks and nodes.
 
-use super::{ObjectId, Refusal, State};
-use crate::{
-    backups::{BackupChange, BackupSet, ClusterCopy, Location, Operation, VolumeBackups},
-    volumes::{Status, VolumeRecord},
+use super::{
+    ObjectId, Refusal, State,
+    records::{
+        backups::{BackupChange, BackupSet, ClusterCopy, Location, Operation, VolumeBackups},
+        volumes::{Status, VolumeRecord},
+    },
 };
 use proto::model::NodeId;
 use std::{cmp::Reverse, sync::Arc};

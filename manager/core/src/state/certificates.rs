@@ -3,8 +3,8 @@
 use super::{
     Event, Map, ObjectId, State,
     apply::{deleted, put},
+    records::certificates::{AcmeAccount, CertificateId, HostCertificate, InternalCa},
 };
-use crate::certificates::{AcmeAccount, CertificateId, HostCertificate, InternalCa};
 use proto::model::HostPattern;
 use std::sync::Arc;
 

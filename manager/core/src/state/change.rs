@@ -1,13 +1,15 @@
 //! Changes to the state: what is written to the log and applied by every member.
 
-use super::{AuditEvent, ServiceUpdate};
-use crate::{
-    alerts::AlertChange,
-    backups::BackupChange,
-    certificates::{AcmeAccount, CertificateId, HostCertificate, InternalCa},
-    images::CatalogChange,
-    releases::{Progress, Release},
-    volumes::{VolumeChange, project_paths::ProjectPaths},
+use super::{
+    AuditEvent, ServiceUpdate,
+    records::{
+        alerts::AlertChange,
+        backups::BackupChange,
+        catalog_change::CatalogChange,
+        certificates::{AcmeAccount, CertificateId, HostCertificate, InternalCa},
+        releases::{Progress, Release},
+        volumes::{ProjectPaths, VolumeChange},
+    },
 };
 use proto::model::{
     Alias, AttachedContainer, Autoscaling, Cluster, Content, Cron, DesiredState, Encryption,

@@ -2,9 +2,9 @@
 
 use super::{
     Change, ObjectId, State,
+    records::certificates::CertificateId,
     spec_diff::{changed_fields, changed_fields_of_cluster, changed_fields_of_node},
 };
-use crate::certificates::CertificateId;
 
 impl Change {
     /// The objects that it changes; two where one is brought together with another.

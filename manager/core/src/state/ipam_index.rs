@@ -5,8 +5,11 @@
 //! addresses, a node the number of its router, a container beside the services what it was attached with.
 //! Nothing that is held is ever given to anyone else.
 
-use super::{ObjectId, Refusal, State};
-use crate::orchestrator::slots::holds_node;
+use super::{
+    ObjectId, Refusal, State,
+    derived::tasks::holds_node,
+    invariants::addresses::{is_host, is_usable},
+};
 use proto::model::{
     NetworkId, NodeId, NodeLease, Service, ServiceId, Task, TaskId, cluster::FIXED_ADDRESS_LEVEL,
 };
@@ -73,8 +76,8 @@ impl State {
         let may_be_fixed = matches!(wanted_by, IpamOwner::Task(_))
             && self.cluster().is_some_and(|cluster| cluster.feature_level >= FIXED_ADDRESS_LEVEL);
         let is_valid = match may_be_fixed {
-            true => crate::ipam::is_host(known, number),
-            false => crate::ipam::is_usable(known, number),
+            true => is_host(known, number),
+            false => is_usable(known, number),
         };
         match self.holder(network, number) {
             _ if !is_valid => Err(Refusal::NoSuchNumber { network, number }),

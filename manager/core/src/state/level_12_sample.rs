@@ -1,10 +1,12 @@
 //! Sample data for the routes, certificates and encryption that feature level 12 added, shared by the golden state and the golden
 //! journal.
 
+use super::records::certificates::{
+    AcmeAccount, Failure, HostCertificate, Imported, Issuer, SecretVersion, Secrets,
+};
 use crate::{
     certificates::{
-        AcmeAccount, Failure, FailureCause, FailureKind, HostCertificate, Imported, Issuer, SecretVersion,
-        Secrets,
+        FailureCause, FailureKind,
         testing::{DIRECTORY, accepted, account, host, internal_ca, issued, issued_record, leaf, order},
     },
     state::{Change, Expect, ObjectId, State, Transaction},

@@ -1,11 +1,11 @@
 //! The route options and DNS zones of feature level 13, for the golden files.
 
-use super::{Change, State};
+use super::{
+    Change, State,
+    records::certificates::{HostCertificate, TxtRecord},
+};
 use crate::{
-    certificates::{
-        HostCertificate, TxtRecord,
-        testing::{dns_zone, host},
-    },
+    certificates::testing::{dns_zone, host},
     testing::{TestHarness, route, service},
     updater::new_service,
 };

@@ -1,15 +1,17 @@
 //! Sample data for the status reasons that feature level 13 added, shared by the golden state and the golden journal.
 
-use crate::{
+use super::records::{
     backups::{
         self, BackupChange, BackupSet, ClusterCopy, Location, Operation, OperationKind, OperationVolume,
         Retirement, Snapshot, StoredPolicy,
     },
     releases::{Failure, Options, Origin, Outcome, Phase, Progress, Release},
+    volumes::{Contents, Owner, ProjectPath, Status, VolumeChange, VolumeRecord},
+};
+use crate::{
     state::{Change, NewTask, State},
     testing::{TestHarness, service},
     updater::{begin_update, new_service},
-    volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord, project_paths::ProjectPath},
 };
 use proto::model::{
     BackupMode, BackupTarget, BindOptions, DesiredState, Id, MountKind, Name, RolloutReason, RolloutState,

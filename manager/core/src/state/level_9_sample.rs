@@ -1,10 +1,11 @@
 //! Sample data for the image catalog that feature level 9 added, shared by the golden state and the golden journal.
 
+use super::records::{
+    catalog::{ImageName, Manifest},
+    catalog_change::CatalogChange,
+};
 use crate::{
-    images::{
-        CatalogChange, ImageName, Manifest,
-        testing::{digest, image, push},
-    },
+    images::testing::{digest, image, push},
     state::{State, Transaction},
     testing::TestHarness,
 };

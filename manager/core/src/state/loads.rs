@@ -5,10 +5,8 @@
 use super::{
     State,
     btree::{Map, Set},
-};
-use crate::{
-    networks::ports::PortNumber,
-    orchestrator::slots::{holds_node, is_live},
+    derived::tasks::{holds_node, is_live},
+    invariants::ports::PortNumber,
 };
 use proto::model::{NodeId, ServiceSpec, Task, TaskId};
 use std::sync::Arc;

@@ -15,7 +15,9 @@ mod change;
 mod concerns;
 #[cfg(test)]
 mod damage_tests;
+pub mod derived;
 mod failures;
+pub mod invariants;
 mod ipam_index;
 #[cfg(test)]
 mod journals;
@@ -36,6 +38,7 @@ mod level_9_sample;
 mod loads;
 mod part;
 mod query;
+pub mod records;
 mod releases;
 mod route_index;
 #[cfg(test)]
@@ -64,13 +67,6 @@ pub use snapshot::{StateSnapshot, StateSnapshotError};
 pub use spec_diff::changed_fields;
 pub(crate) use task_key::new_task_id;
 
-use crate::{
-    alerts::Alerts,
-    backups::VolumeBackups,
-    images::Catalog,
-    releases::History,
-    volumes::{VolumeRecord, project_paths::ProjectPaths},
-};
 use audit::Audit;
 pub(crate) use btree::Map;
 use btree::Set;
@@ -80,6 +76,13 @@ use loads::OnNode;
 use proto::model::{
     Cluster, Name, Network, NetworkId, Node, NodeId, Payload, PayloadId, PayloadKind, PayloadName, Service,
     ServiceId, Slot, Stack, StackId, Task, TaskId, TasksOf,
+};
+use records::{
+    alerts::Alerts,
+    backups::VolumeBackups,
+    catalog::Catalog,
+    releases::History,
+    volumes::{ProjectPaths, VolumeRecord},
 };
 use route_index::RouteIndex;
 use secret_index::SecretIndex;

@@ -1,7 +1,10 @@
 //! Reading the state.
 
-use super::{ObjectId, State, TaskKey, btree::Set};
-use crate::{networks, orchestrator::budget};
+use super::{
+    ObjectId, State, TaskKey,
+    btree::Set,
+    derived::services::{self, uses_network},
+};
 use proto::model::{
     AttachedContainer, Cluster, Id, Name, Network, NetworkId, Node, NodeId, Payload, PayloadId, PayloadKind,
     PayloadName, Service, ServiceId, ServiceSpec, SlotKey, Stack, StackId, Task, TaskId,
@@ -32,7 +35,7 @@ impl State {
             ObjectId::Certificate(id) => self.certificate_by_id(id).map(|record| record.version),
             ObjectId::Spare(id) => self
                 .service(id)
-                .map(|service| budget::spare(self, service).map_or(u64::MAX, |slots| slots as u64)),
+                .map(|service| services::spare(self, service).map_or(u64::MAX, |slots| slots as u64)),
         };
         version.unwrap_or(0)
     }
@@ -130,7 +133,7 @@ impl State {
     /// The services that are in a network by their spec, or by the one before, to which they may go back.
     pub fn services_in(&self, network: NetworkId) -> impl Iterator<Item = &Arc<Service>> {
         let network = self.network(network);
-        let is_in = move |spec: &ServiceSpec| network.is_some_and(|network| networks::uses(network, spec));
+        let is_in = move |spec: &ServiceSpec| network.is_some_and(|network| uses_network(network, spec));
         self.services().filter(move |service| {
             is_in(&service.spec) || service.previous.as_ref().is_some_and(|it| is_in(&it.spec))
         })

@@ -1,7 +1,10 @@
 //! The releases of stacks.
 
-use super::{Event, ObjectId, Refusal, State, apply::put};
-use crate::releases::{History, Progress, Release};
+use super::{
+    Event, ObjectId, Refusal, State,
+    apply::put,
+    records::releases::{History, Progress, Release},
+};
 use proto::model::{Payload, Stack, StackId, cluster::RELEASES_LEVEL, stack::stack_of};
 use std::sync::Arc;
 

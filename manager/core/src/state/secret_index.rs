@@ -1,7 +1,6 @@
 //! Index from secrets and configs to the services that may use them, which avoids scanning all services.
 
-use super::State;
-use crate::payloads;
+use super::{State, invariants::payloads};
 use proto::model::{Id, PayloadId, Service, ServiceId};
 use rpds::RedBlackTreeSetSync as Set;
 use std::{collections::BTreeSet, sync::Arc};

@@ -1,8 +1,10 @@
 //! How many slots of each service are served: an index, kept up to date with tasks and nodes, so that disruption budgets need not
 //! look at every task.
 
-use super::State;
-use crate::orchestrator::{is_lost, slots::is_live};
+use super::{
+    State,
+    derived::tasks::{is_live, is_lost},
+};
 use proto::model::{NodeId, NodeState, ServiceId, SlotKey, Task, TaskState};
 use std::collections::BTreeSet;
 

@@ -1,15 +1,17 @@
 //! Serializable form of the state: the content of a snapshot.
 
 use super::{
-    AuditRecord, State, TaskKey, VolumeBinding, VolumeBindingKey, audit::Audit, certificates::Certificates,
-};
-use crate::{
-    alerts::Alerts,
-    backups::VolumeBackups,
-    certificates::{AcmeAccount, HostCertificate, InternalCa},
-    images::Catalog,
-    releases::History,
-    volumes::{VolumeRecord, project_paths::ProjectPaths},
+    AuditRecord, State, TaskKey, VolumeBinding, VolumeBindingKey,
+    audit::Audit,
+    certificates::Certificates,
+    records::{
+        alerts::Alerts,
+        backups::VolumeBackups,
+        catalog::Catalog,
+        certificates::{AcmeAccount, HostCertificate, InternalCa},
+        releases::History,
+        volumes::{ProjectPaths, VolumeRecord},
+    },
 };
 use proto::model::{
     Cluster, DesiredState, GenericResources, Moved, Name, Network, NetworkAddress, Node, NodeId, Payload,

@@ -4,6 +4,7 @@
 use super::{
     State,
     btree::{Map, Set},
+    derived::services::uses_network,
 };
 use proto::model::{Id, Network, NetworkId, Node, NodeId, Service, ServiceId, Task};
 use std::sync::Arc;
@@ -167,7 +168,7 @@ impl State {
     /// Notes that a service has changed: the networks it is in, and those that its tasks are in.
     pub(super) fn touch_networks_of_service(&mut self, id: ServiceId) {
         let Some(service) = self.service(id) else { return };
-        let uses = self.networks().filter(|network| crate::networks::uses(network, &service.spec));
+        let uses = self.networks().filter(|network| uses_network(network, &service.spec));
         let of_tasks = self.tasks_of(id).flat_map(|task| &task.addresses).map(|address| address.network);
         let networks = uses.map(|network| network.id).chain(service.vips.keys().copied()).chain(of_tasks);
         networks.collect::<Vec<_>>().into_iter().for_each(|network| self.touch(network));

@@ -3,10 +3,16 @@
 //!
 //! A home outlives the service, as the volume does: who removes a service and creates it again finds its data again.
 
-use super::{Event, ObjectId, State, apply::put};
-use crate::{
-    orchestrator::{slots::is_live, volume_binding::kept_volumes},
-    volumes::{Contents, Status, claims, is_available, is_host_path, mounted_name},
+use super::{
+    Event, ObjectId, State,
+    apply::put,
+    derived::{
+        claims::{claims, is_host_path, mounted_name},
+        nodes::is_available,
+        tasks::is_live,
+        volume_binding::kept_volumes,
+    },
+    records::volumes::{Contents, Status},
 };
 use proto::model::{
     Name, NodeId, REVISIONS_MAX, ServiceId, ServiceSpec, SlotKey, Task, TaskId, cluster::HOMES_LEVEL,

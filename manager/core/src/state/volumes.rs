@@ -1,15 +1,14 @@
 //! Stores the volume records, and keeps them in step with tasks and nodes.
 
-use super::State;
-use crate::{
-    orchestrator::{
-        runs,
-        slots::{holds_node, is_live},
+use super::{
+    State,
+    derived::{
+        claims::{claims, has_data, is_host_path, mounted_name, named_sources},
+        nodes::is_available,
+        tasks::{holds_node, is_live, runs},
+        volume_usage::{is_mounted, owner_of_new_copy, tasks_on_copy},
     },
-    volumes::{
-        Contents, Owner, Status, VolumeChange, VolumeRecord, claims, has_data, is_available, is_host_path,
-        is_mounted, mounted_name, named_sources, owner_of_new_copy, tasks_on_copy,
-    },
+    records::volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord},
 };
 use proto::model::{
     Id, MountKind, NodeId, ServiceSpec, SlotKey, Task, TaskId, TaskState, cluster::VOLUMES_LEVEL,

@@ -4,19 +4,24 @@
 use super::{NodeBuilder, ServiceBuilder, StackBuilder, agents, cluster};
 use crate::{
     Decision, ipam,
-    liveness::{Contact, Liveness},
     networks::Tables,
-    orchestrator::slots::is_live,
+    queries::{
+        contacts::{Contact, Liveness},
+        find,
+    },
     rebalancer,
     reconcile::{self, Reconciler},
-    releases::{self, Deployment, Options, Origin},
+    releases::{self, Deployment},
     requests::{
-        find, network as network_requests, node as node_requests, payload as payload_requests,
+        network as network_requests, node as node_requests, payload as payload_requests,
         service::{self as service_requests, Control, ServiceError},
         stack::{self as stack_requests, Action, NewIds},
     },
-    routes,
-    state::{Change, State, Transaction},
+    state::{
+        Change, State, Transaction,
+        derived::{edge_service::edge_service, tasks::is_live},
+        records::releases::{Options, Origin},
+    },
     updater::GoBack,
 };
 use proto::model::{
@@ -402,7 +407,7 @@ impl TestHarness {
 
     /// Returns the ID of the edge service, which must exist.
     pub fn edge(&self) -> ServiceId {
-        routes::edge_service(&self.state).expect("the edge service exists").id
+        edge_service(&self.state).expect("the edge service exists").id
     }
 
     /// Updates a service.

@@ -6,11 +6,11 @@
 use crate::{
     ipam,
     networks::networks_of,
-    orchestrator::{
-        placement::{holds, value_of},
-        slots::{holds_node, is_live},
+    queries::placement::{holds, value_of},
+    state::{
+        State,
+        derived::tasks::{holds_node, is_live},
     },
-    state::State,
 };
 use proto::model::{
     Affinity, AffinityTo, Availability, Network, Node, NodeId, NodeState, PlacementStrategy, PortProtocol,

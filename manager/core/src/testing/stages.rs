@@ -1,7 +1,7 @@
 //! The stages of a pass that take new services to assigned tasks, one by one, to see what each costs.
 
 use super::TestHarness;
-use crate::{allocator, moment::Moment, orchestrator::replicated, reconcile::Scope, scheduler};
+use crate::{allocator, moment::Moment, orchestrator::replicated, scheduler, scope::Scope};
 
 impl TestHarness {
     /// Makes the tasks that services lack, which wait for a node then.

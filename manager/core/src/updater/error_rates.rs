@@ -4,11 +4,8 @@
 //! stop-first update of one replica has no old task left to compare with. The counts are not replicated. A new leader starts from
 //! zero, and takes the old tasks to have had no errors if none of them is left.
 
-use super::{revisions, view::View};
-use crate::{
-    image_watch,
-    state::{Change, Expect, ObjectId, State, Transaction},
-};
+use super::{revisions, view::View, watched_image::failure_action};
+use crate::state::{Change, Expect, ObjectId, State, Transaction};
 use proto::model::{
     FailureAction, Rollout, RolloutConfig, RolloutState, Service, ServiceId, SlotProgress, Timestamp,
     cluster::RELEASES_LEVEL, rollout::MAX_ERROR_RISE,
@@ -236,7 +233,7 @@ fn has_risen(new: Responses, old: Responses, max_rise: u8) -> bool {
 
 /// Returns the service after its failure action; `None` if that is to continue.
 fn fail(service: &Service, cause: &str, now: Timestamp) -> Option<Service> {
-    match image_watch::failure_action(service, &service.spec.update) {
+    match failure_action(service, &service.spec.update) {
         FailureAction::Continue => None,
         FailureAction::Rollback => {
             revisions::roll_back(service, now, format!("update rolled back due to {cause}"), None)

@@ -1,11 +1,9 @@
 //! What is done when too many slots of a rollout have failed.
 
-use super::{revisions, view::View};
+use super::{revisions, view::View, watched_image::failure_action};
 use crate::{
-    cluster::features::stores_reasons,
-    image_watch,
-    orchestrator::slots::is_live,
-    state::{Change, State},
+    queries::features::stores_reasons,
+    state::{Change, State, derived::tasks::is_live},
 };
 use proto::{
     legacy_errors,
@@ -25,7 +23,7 @@ pub(super) fn judge(state: &State, view: &View<'_>, now: Timestamp) -> Option<Ch
         _ if has_failed => (cause(state, view), reason(state, view).filter(|_| stores_reasons(state))),
         _ => return None,
     };
-    let action = match image_watch::failure_action(service, config) {
+    let action = match failure_action(service, config) {
         FailureAction::Pause if leaves_route_unserved(state, view) => FailureAction::Rollback,
         action => action,
     };

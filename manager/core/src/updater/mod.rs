@@ -21,7 +21,7 @@
 //! A slot whose new task does not run within the progress deadline counts as failed, whatever it waits
 //! for: an update that finds no node ends in its failure action as well.
 //!
-//! A service with a disruption budget (`budget`) has no slot begun that would take it below: the rollout waits for what
+//! A service with a disruption budget (`queries::budget`) has no slot begun that would take it below: the rollout waits for what
 //! failed by itself. If that takes longer than the progress deadline while nothing else is under way, the rollout ends in
 //! its failure action, and pauses where that is to go on.
 //!
@@ -51,21 +51,20 @@ mod slot;
 #[cfg(test)]
 mod tests;
 mod view;
+pub(crate) mod watched_image;
 
 pub use begin::{begin_side_update, begin_update, new_service, with_previous_spec};
 pub use canary::edge_canary;
 pub use control::{ControlError, cancel, pause, promote, resume};
 pub use error_rates::{ErrorRates, Responses};
 pub use revisions::{GoBack, RollbackError, begin_rollback};
-pub(crate) use slot::late_at;
 
 use crate::{
     Decision,
     decision::unchanged,
-    liveness::Liveness,
     moment::Moment,
-    orchestrator::slots::SlotTasks,
-    reconcile::Scope,
+    queries::{contacts::Liveness, slots::SlotTasks},
+    scope::Scope,
     state::{Change, State},
 };
 use known::Unfinished;

@@ -13,13 +13,13 @@
 
 use super::slot;
 use crate::{
-    liveness::Liveness,
-    orchestrator::{
-        is_lost, new_task, placement, runs,
-        slots::{SlotTasks, holds_node},
-    },
+    orchestrator::new_task,
+    queries::{contacts::Liveness, placement, slots::SlotTasks},
     scheduler,
-    state::{Change, State},
+    state::{
+        Change, State,
+        derived::tasks::{holds_node, is_lost, runs},
+    },
 };
 use proto::model::{
     ContainerSpec, DesiredState, FailureAction, IdSource, Mount, MountKind, NodeId, Probe, ProbeKind,

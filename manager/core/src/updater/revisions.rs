@@ -1,7 +1,9 @@
 //! Revisions: keeping the specs that a service had, and going back to one.
 
-use super::begin::{as_large, begun, present_of};
-use crate::image_watch;
+use super::{
+    begin::{as_large, begun, present_of},
+    watched_image::gone_back,
+};
 use proto::{
     convert::registry_of,
     legacy_errors,
@@ -178,7 +180,7 @@ fn restored(
     let reason = cause.as_ref().and_then(|cause| legacy_errors::rollout_reason(cause.reason, &cause.message));
     Service {
         registry_login: login(service, &spec),
-        image_watch: image_watch::gone_back(service, &spec, reason),
+        image_watch: gone_back(service, &spec, reason),
         spec,
         task_version: target.task_version,
         rollout: Some(begun(RolloutState::RollingBack, cause.map(|cause| cause.message), now)),

@@ -7,10 +7,8 @@
 
 use crate::{
     moment::Moment,
-    orchestrator::{
-        replace,
-        slots::{SlotTasks, age},
-    },
+    orchestrator::{handover::late_at, replace},
+    queries::slots::{SlotTasks, age},
     state::{Change, State},
 };
 use proto::model::{
@@ -90,17 +88,6 @@ pub(super) struct Observer<'a> {
     pub config: &'a RolloutConfig,
     pub started_at: Timestamp,
     pub moment: Moment,
-}
-
-/// How long a new leader waits for what nodes have to tell before it finds a task late: after an outage
-/// of the managers all would be.
-const LEADER_LEARNS: Duration = Duration::from_secs(60);
-
-/// When a slot whose task does not run is given up; `None` if never.
-pub(crate) fn late_at(config: &RolloutConfig, since: Timestamp, moment: Moment) -> Option<Timestamp> {
-    let deadline = config.progress_deadline;
-    let told = moment.leader_since + deadline.min(LEADER_LEARNS);
-    (!deadline.is_zero()).then(|| told.max(moment.due(since + deadline, deadline)))
 }
 
 impl Observer<'_> {

@@ -9,15 +9,18 @@ use super::{
 use crate::{
     Decision,
     decision::unchanged,
-    liveness::Liveness,
     moment::Moment,
-    orchestrator::{
-        budget::{self, Budget, is_available},
-        global, order_in,
-        slots::{SlotTasks, Slots, is_live},
+    orchestrator::{global, handover::late_at, order_in},
+    queries::{
+        budget::{Budget, is_available},
+        contacts::Liveness,
+        slots::{SlotTasks, Slots},
     },
-    reconcile::Scope,
-    state::{Change, Expect, State},
+    scope::Scope,
+    state::{
+        Change, Expect, State,
+        derived::{services, tasks::is_live},
+    },
 };
 use proto::model::{
     Availability, BegunSlots, IdSource, Rollout, RolloutConfig, RolloutCounts, RolloutOrder, RolloutState,
@@ -165,9 +168,7 @@ impl<'a> View<'a> {
         let free_at = |since: Timestamp| Some(moment.due(since + config.delay, config.delay));
         let (since, free_at, over_at) = match progress {
             None | Some(SlotProgress::Done { failed: false, .. }) => return,
-            Some(SlotProgress::Replacing { since, .. }) => {
-                (since, None, slot::late_at(config, since, moment))
-            }
+            Some(SlotProgress::Replacing { since, .. }) => (since, None, late_at(config, since, moment)),
             Some(SlotProgress::Watching { since, .. }) => {
                 (since, free_at(since), Some(slot::watched_until(config, since, moment)))
             }
@@ -344,13 +345,13 @@ impl<'a> View<'a> {
         let tasks = tasks_in(state, self.service, first);
         let is_kept_up = is_available(state, &SlotTasks { key: first, tasks: &tasks })
             && order_in(state, self.service, first, self.config.order) == RolloutOrder::StopFirst;
-        let is_stuck = is_kept_up && budget::spare(state, self.service) == Some(0);
+        let is_stuck = is_kept_up && services::spare(state, self.service) == Some(0);
         is_stuck.then(|| self.rollout.stuck_since.unwrap_or(self.moment.now))
     }
 
     /// When the rollout is given up for that.
     pub fn gives_up_at(&self, state: &State) -> Option<Timestamp> {
-        slot::late_at(self.config, self.stuck_since(state)?, self.moment)
+        late_at(self.config, self.stuck_since(state)?, self.moment)
     }
 
     /// Asks to be woken when a slot has been watched for long enough, or a delay is over.

@@ -3,22 +3,20 @@
 //! A slot that has run returns to the copies that it is bound to. Any other task looks for an existing copy of each claim, and
 //! for the services that it shares one with. The user's view of these rules is in `docs/guides/volumes.md`.
 
-use super::{
-    Contents, Owner, Sharing, Status, VolumeRecord,
-    claim::{Claim, first_slot, replicas},
-    claims, describe, is_host_path, mounted_name,
-    record::hostname,
-    sharing::must_spread,
-};
+use super::{Sharing, sharing::must_spread};
 use crate::{
-    backups::is_restorable,
-    orchestrator::{
-        placement,
-        volume_binding::{is_of_one_slot, shown},
+    queries::{backups::is_restorable, placement},
+    state::{
+        State,
+        derived::{
+            claims::{Claim, claims, describe, first_slot, is_host_path, mounted_name, replicas},
+            nodes::is_available,
+            volume_binding::{is_of_one_slot, shown},
+        },
+        records::volumes::{Contents, Owner, Status, VolumeRecord, hostname},
     },
-    state::State,
 };
-use proto::model::{Availability, NodeId, NodeState, ServiceSpec, SlotKey, stack::stack_of};
+use proto::model::{NodeId, ServiceSpec, SlotKey, stack::stack_of};
 use std::collections::BTreeSet;
 
 pub(crate) type Nodes = BTreeSet<NodeId>;
@@ -285,13 +283,6 @@ pub(crate) fn stand_ins(state: &State, spec: &ServiceSpec, name: &str, home: Nod
     let is_usable =
         |&node: &NodeId| node != home && is_available(state, node) && is_eligible(state, spec, node);
     provided.map(|copy| copy.node).filter(is_usable).collect()
-}
-
-/// Returns whether a node is a member that is neither down nor drained.
-pub(crate) fn is_available(state: &State, node: NodeId) -> bool {
-    state
-        .node(node)
-        .is_some_and(|it| it.status.state == NodeState::Ready && it.spec.availability != Availability::Drain)
 }
 
 /// Returns whether a service's constraints allow a node. Those of a removed node cannot be evaluated, so its data counts.

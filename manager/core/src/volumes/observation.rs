@@ -1,12 +1,16 @@
 //! Updates the volume records from what a node has on its disks.
 
-use super::{
-    Contents, Owner, Status, VolumeChange, VolumeRecord, claims, host_paths, is_host_path, owner_of_new_copy,
-    record::hostname, tasks_on_copy, usage::transaction, users,
-};
+use super::{usage::transaction, users};
 use crate::{
-    authz::mounting_stacks,
-    state::{State, Transaction},
+    queries::ownership::mounting_stacks,
+    state::{
+        State, Transaction,
+        derived::{
+            claims::{claims, host_paths, is_host_path},
+            volume_usage::{owner_of_new_copy, tasks_on_copy},
+        },
+        records::volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord, hostname},
+    },
 };
 use proto::model::{Node, NodeId, Timestamp};
 use std::collections::BTreeSet;

@@ -1,25 +1,13 @@
 //! The locations of a stack's writable project paths. They outlive the stack, so that a deployment from any checkout finds
 //! the data.
 
-use super::Contents;
-use crate::state::{Change, State};
+use crate::state::{
+    Change, State,
+    records::volumes::{Contents, ProjectPath, ProjectPaths},
+};
 use proto::model::{
     Mount, MountKind, Name, cluster::VOLUMES_LEVEL, project_files::volume_name, stack::stack_of,
 };
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-
-/// Locations by path relative to the project directory.
-pub type ProjectPaths = BTreeMap<String, ProjectPath>;
-
-/// The location of one path.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProjectPath {
-    /// A host path, or the name of a volume.
-    pub source: String,
-    /// Whether the volume stands for a single file.
-    pub is_file: bool,
-}
 
 /// A request to record a location that the stack does not use.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,12 +1,13 @@
 //! Decides which copies of a volume may be removed, alone or with their stack.
 
-use super::{
-    Contents, Owner, Status, VolumeChange, VolumeRecord, is_host_path, named_sources, usage::transaction,
-    users,
-};
+use super::{usage::transaction, users};
 use crate::{
-    backups::{Busy, check_idle},
-    state::{State, Transaction},
+    queries::backups::{Busy, check_idle},
+    state::{
+        State, Transaction,
+        derived::claims::{is_host_path, named_sources},
+        records::volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord},
+    },
 };
 use proto::model::{Name, NodeId, ServiceSpec, StackSpec, stack::stack_of};
 use std::collections::BTreeSet;

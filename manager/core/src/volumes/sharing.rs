@@ -1,16 +1,15 @@
 //! Which services share a volume or host path, and where their tasks are.
 
-use super::{
-    Contents, Nodes, Status,
-    claim::{first_slot, replicas},
-    claims, is_host_path, mounted_name,
-};
-use crate::{
-    orchestrator::{
-        slots::{holds_node, is_live},
+use super::Nodes;
+use crate::state::{
+    State,
+    derived::{
+        claims::{claims, first_slot, is_host_path, mounted_name, replicas},
+        tasks::{holds_node, is_live},
         volume_binding::is_of_one_slot,
     },
-    state::{State, host_ports},
+    host_ports,
+    records::volumes::{Contents, Status},
 };
 use proto::model::{AffinityTo, Name, NodeId, ServiceSpec, SlotKey, TasksOf, stack::stack_of};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,15 +1,19 @@
-//! Who uses and owns a copy, and the requests that adopt or forget one.
+//! The services that use a copy, and the requests that adopt or forget one.
 
-use super::{
-    Contents, Owner, Status, VolumeChange, VolumeRecord, claim::first_slot, claims, describe, is_host_path,
-    mounted_name, named_sources, record::hostname, stand_ins,
-};
+use super::stand_ins;
 use crate::{
-    backups::{Busy, check_idle},
-    orchestrator::{runs, slots::holds_node},
-    state::{Change, State, Transaction},
+    queries::backups::{Busy, check_idle},
+    state::{
+        Change, State, Transaction,
+        derived::{
+            claims::{describe, is_host_path, mounted_name},
+            tasks::holds_node,
+            volume_usage::{is_mounted, tasks_on_copy},
+        },
+        records::volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord, hostname},
+    },
 };
-use proto::model::{Name, NodeId, ServiceSpec, SlotKey, Task, stack::stack_of};
+use proto::model::{Name, NodeId, ServiceSpec};
 use std::collections::BTreeSet;
 
 /// Why a copy cannot be adopted.
@@ -42,24 +46,6 @@ pub enum VolumeError {
     },
 }
 
-fn mounts(spec: &ServiceSpec, slot: SlotKey, name: &str) -> bool {
-    named_sources(spec).any(|(source, _)| mounted_name(source, &spec.name, slot).as_deref() == Some(name))
-}
-
-/// Returns the tasks that were assigned to a copy, in any state.
-pub(crate) fn tasks_on_copy<'a>(
-    state: &'a State,
-    name: &'a str,
-    node: NodeId,
-) -> impl Iterator<Item = &'a Task> {
-    state.tasks_on(node).map(AsRef::as_ref).filter(move |task| mounts(&task.spec, task.slot, name))
-}
-
-/// Returns whether a task is running on a copy.
-pub(crate) fn is_mounted(state: &State, copy: &VolumeRecord) -> bool {
-    tasks_on_copy(state, &copy.name, copy.node).any(|task| runs(state, task))
-}
-
 /// Returns the services that have a task on a copy, or whose next task must return to it.
 pub fn users(state: &State, copy: &VolumeRecord) -> BTreeSet<Name> {
     let tasks = tasks_on_copy(state, &copy.name, copy.node).filter(|task| holds_node(task));
@@ -73,25 +59,6 @@ fn bound_specs<'a>(state: &'a State, copy: &'a VolumeRecord) -> impl Iterator<It
         let is_it = |(source, _)| mounted_name(source, service, slot).as_ref() == Some(&copy.name);
         state.homes_of(spec, slot).any(is_it).then_some(spec)
     })
-}
-
-/// Returns the local volumes that must already exist on an assigned task's node. Only the node can check that in time: a task
-/// is replaced long before the next observation.
-///
-/// Host paths are exempt, since deleting the directory is the only way to remove one on purpose.
-pub(crate) fn required_by(state: &State, task: &Task) -> Vec<String> {
-    let (Some(node), SlotKey::Replica(_)) = (task.node, task.slot) else { return Vec::new() };
-    let required = |source: &str| {
-        let copy = state.volume(&mounted_name(source, &task.spec.name, task.slot)?, node)?;
-        let is_expected = copy.status == Status::Used
-            || state.homes_of(&task.spec, task.slot).any(|(bound, home)| bound == source && home == node);
-        (is_expected && copy.contents != Contents::External).then(|| copy.name.clone())
-    };
-    claims(&task.spec)
-        .map(|claim| claim.source)
-        .filter(|source| !is_host_path(source))
-        .filter_map(required)
-        .collect()
 }
 
 /// Returns the data on a node, each with the services that wait while the node is unavailable.
@@ -108,21 +75,6 @@ pub fn waiting_without(state: &State, node: NodeId) -> Vec<(&VolumeRecord, BTree
         }
     }
     data
-}
-
-/// Returns the owner of the other copies of a volume, or else that of the services that mount it, including `mounter`.
-pub(crate) fn owner_of_new_copy(state: &State, name: &str, mounter: Option<&ServiceSpec>) -> Owner {
-    if let Some(copy) = state.volumes_named(name).find(|copy| copy.owner != Owner::None) {
-        return copy.owner.clone();
-    }
-    let specs =
-        state.services().map(|service| &*service.spec).filter(|spec| mounts(spec, first_slot(spec), name));
-    let stacks: BTreeSet<Option<&str>> = specs.chain(mounter).map(|spec| stack_of(&spec.labels)).collect();
-    match stacks.first() {
-        _ if stacks.len() > 1 => Owner::Ambiguous,
-        Some(Some(stack)) => Owner::Stack((*stack).to_owned()),
-        _ => Owner::None,
-    }
 }
 
 /// Makes a node's copy replace the others on which no task is running. With `stack`, it sets the owner of all copies; if tasks

@@ -1,15 +1,16 @@
 //! Warnings for a deployment whose services will not see their data as they would on one machine.
 
 use super::{
-    Contents, Location, Nodes, Sharing, Status,
-    claim::{Claim, first_slot, replicas},
-    claims, describe, is_host_path, locate,
+    Location, Nodes, Sharing, locate,
     location::{hostnames, is_eligible},
-    mounted_name,
     sharing::must_spread,
     stand_ins,
 };
-use crate::state::State;
+use crate::state::{
+    State,
+    derived::claims::{Claim, claims, describe, first_slot, is_host_path, mounted_name, replicas},
+    records::volumes::{Contents, Status},
+};
 use proto::model::{Name, NodeId, ServiceSpec, Template, stack::stack_of};
 use std::collections::{BTreeMap, BTreeSet};
 

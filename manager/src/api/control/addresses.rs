@@ -3,7 +3,7 @@
 
 use manager_core::{
     networks::ports,
-    requests::find::{self, FindError},
+    queries::find::{self, FindError},
     state::State,
 };
 use proto::{

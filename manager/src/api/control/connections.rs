@@ -6,10 +6,8 @@ use crate::{
     rpc::status::{of_connection, of_find, of_problems, of_propose},
 };
 use manager_core::{
-    requests::{
-        connection::{self, ConnectionError},
-        find,
-    },
+    queries::find,
+    requests::connection::{self, ConnectionError},
     state::{Refusal, State, Transaction},
 };
 use proto::{

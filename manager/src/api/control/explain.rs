@@ -3,8 +3,7 @@
 use super::ControlService;
 use crate::rpc::status::of_find;
 use manager_core::{
-    liveness::Liveness,
-    requests::find,
+    queries::{contacts::Liveness, find},
     scheduler::{self, NodeFit},
     state::State,
 };

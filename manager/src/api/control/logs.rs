@@ -7,7 +7,7 @@ use crate::{
 };
 use futures::{StreamExt, stream};
 use manager_core::{
-    requests::find::{self, FindError},
+    queries::find::{self, FindError},
     state::State,
 };
 use proto::{

@@ -3,7 +3,7 @@
 use super::ControlService;
 use crate::{clock::RandomIds, rpc::status::of_propose};
 use manager_core::{
-    liveness::Liveness,
+    queries::contacts::Liveness,
     rebalancer::{self, Move, RebalanceError},
     state::State,
 };

@@ -3,7 +3,7 @@
 use super::ControlService;
 use crate::rpc::status::of_find;
 use futures::future::join_all;
-use manager_core::{requests::find, state::State};
+use manager_core::{queries::find, state::State};
 use proto::{
     model::{NetworkId, Node},
     wire::{CheckNetworksRequest, CheckNetworksResponse, CheckedNode, NetworkFinding},

@@ -8,8 +8,9 @@ use crate::{
 };
 use manager_core::{
     ipam, networks,
-    requests::{find, network},
-    state::{ObjectId, Refusal, State},
+    queries::find,
+    requests::network,
+    state::{ObjectId, Refusal, State, derived::services::uses_network},
 };
 use proto::{
     model::{Network, NetworkSpec, Service},
@@ -94,7 +95,7 @@ impl ControlService {
 
 /// A network with who uses it, and how much of it is used.
 fn view(state: &State, network: &Network) -> wire::Network {
-    let uses = |service: &&Arc<Service>| networks::uses(network, &service.spec);
+    let uses = |service: &&Arc<Service>| uses_network(network, &service.spec);
     let service_ids = state.services_in(network.id).filter(uses).map(|service| service.id.to_string());
     let task_ids = network::connected(state, network.id).map(|task| task.id.to_string());
     let mut view = wire::Network {

@@ -5,10 +5,7 @@ use crate::{
     consensus::store::ProposeError,
     rpc::status::{of_find, of_node, of_problems, of_propose},
 };
-use manager_core::{
-    requests::{find, node},
-    state::Refusal,
-};
+use manager_core::{queries::find, requests::node, state::Refusal};
 use proto::{
     model::{Node, NodeSpec},
     wire::{

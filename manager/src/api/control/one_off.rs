@@ -7,7 +7,8 @@ use crate::{
     rpc::status::{of_find, of_problems, of_propose, of_service},
 };
 use manager_core::{
-    requests::{find, one_off, registry_login, service},
+    queries::find,
+    requests::{one_off, registry_login, service},
     state::{Refusal, State, Transaction},
 };
 use proto::{

@@ -1,7 +1,7 @@
 //! Secrets and configs by their names: what people write of a service, in place of which ids and editions are stored.
 
 use manager_core::{
-    requests::find::{self, FindError},
+    queries::find::{self, FindError},
     state::State,
 };
 use proto::{

@@ -7,9 +7,9 @@ use crate::{
     rpc::status::{of_find, of_payload, of_problems, of_propose},
 };
 use manager_core::{
-    payloads,
-    requests::{find, payload},
-    state::{ObjectId, Refusal, State},
+    queries::find,
+    requests::payload,
+    state::{ObjectId, Refusal, State, invariants::payloads},
 };
 use proto::{
     convert,

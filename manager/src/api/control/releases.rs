@@ -7,9 +7,12 @@ use crate::{
     rpc::status::{of_find, of_propose},
 };
 use manager_core::{
-    releases::{self, Origin, Outcome, Release, RollbackError, Started},
-    requests::find,
-    state::State,
+    queries::find,
+    releases::{self, RollbackError, Started},
+    state::{
+        State,
+        records::releases::{Origin, Outcome, Release},
+    },
 };
 use proto::{
     model::{Name, StackService},

@@ -9,12 +9,12 @@ use crate::{
 use manager_core::{
     authz::{RequestedImage, note_volumes},
     cron,
-    networks::ports,
+    queries::find,
     requests::{
-        data, find, registry_login,
+        data, job, registry_login,
         service::{self, Control},
     },
-    state::{ObjectId, Refusal, State, Transaction, changed_fields},
+    state::{ObjectId, Refusal, State, Transaction, changed_fields, invariants::ports},
     updater::GoBack,
 };
 use proto::{
@@ -160,7 +160,7 @@ impl ControlService {
     }
 
     pub(super) async fn start_job(&self, request: Request<StartJobRequest>) -> Result<wire::Service, Status> {
-        let start = |_: &State, found: &Service| cron::start(found, self.clock.now()).map_err(of_service);
+        let start = |_: &State, found: &Service| job::start(found, self.clock.now()).map_err(of_service);
         let id = self.change_service(&request.into_inner().service, start).await?;
         info!(service = %id, "job started");
         self.answer(id)

@@ -12,18 +12,19 @@ use crate::{
 use manager_core::{
     authz::{check_implicit_volumes, note_volumes},
     backups::declare_policies,
-    liveness::Liveness,
-    releases::{Deployment, Options, Started, deploy},
+    queries::{contacts::Liveness, find},
+    reconcile::dry_run::{self, DryRunTask},
+    releases::{Deployment, Started, deploy},
     requests::{
-        find,
         stack::{self, Action, Applied, NewIds, StackChange, StackObject},
+        ttl,
     },
     stacks,
-    state::{ObjectId, Refusal, State},
-    volumes::{
-        declare_external,
-        project_paths::{self, ProjectPath},
+    state::{
+        ObjectId, Refusal, State,
+        records::{releases::Options, volumes::ProjectPath},
     },
+    volumes::{declare_external, project_paths},
 };
 use proto::{
     convert::stack_contents,
@@ -122,7 +123,7 @@ impl ControlService {
             warnings.extend(admission.clone().flatten());
             if let Some(stack) = applied.state.stack(applied.stack) {
                 let (deployment, now) = (&mut transaction, self.clock.now());
-                stacks::ttl::renew(&state, stack, deployment, ttl_ms, &external_volumes, now)
+                ttl::renew(&state, stack, deployment, ttl_ms, &external_volumes, now)
                     .map_err(|error| Status::failed_precondition(error.to_string()))?;
             }
             let paths = project_paths.iter().map(|(path, it)| {
@@ -177,7 +178,7 @@ impl ControlService {
         let (now, seen) = (self.clock.now(), state.clone());
         // Each step is a decision on the whole cluster, and there are many.
         let foreseen = tokio::task::spawn_blocking(move || {
-            stacks::foresee(&seen, &services, now, &liveness, &mut RandomIds)
+            dry_run::foresee(&seen, &services, now, &liveness, &mut RandomIds)
         });
         let foreseen = foreseen.await.map_err(|_| Status::internal("cannot compute the plan"))?;
         for change in &mut changes {
@@ -186,7 +187,7 @@ impl ControlService {
             };
             let own =
                 foreseen.iter().filter(|one| change.kind() == Kind::Service && one.service == service.id);
-            let planned = |one: &stacks::DryRunTask| wire::PlannedTask {
+            let planned = |one: &DryRunTask| wire::PlannedTask {
                 name: format!("{}.{}", change.name, one.slot),
                 replaces: one.replaces.map(|task| task.to_string()).unwrap_or_default(),
                 node_id: one.node.map(|node| node.to_string()).unwrap_or_default(),

@@ -3,7 +3,7 @@
 use super::{ControlService, addresses};
 use crate::rpc::status::of_find;
 use manager_core::{
-    requests::find::{self, FindError},
+    queries::find::{self, FindError},
     state::State,
 };
 use proto::{

@@ -4,8 +4,9 @@ use super::{ControlService, services::checked};
 use crate::rpc::status::of_propose;
 use manager_core::{
     authz::note_volumes,
-    requests::find,
-    volumes::{has_data, host_paths, unprobed_warnings, warnings},
+    queries::find,
+    state::derived::claims::{has_data, host_paths},
+    volumes::{unprobed_warnings, warnings},
 };
 use proto::{
     model::{ServiceId, ServiceSpec, UserRole},

@@ -2,7 +2,7 @@
 
 use super::{ControlService, service::Answers, services::view};
 use crate::rpc::status::{leader_changing, of_find};
-use manager_core::{requests::find, state::State};
+use manager_core::{queries::find, state::State};
 use proto::{
     convert::task_in_brief,
     model::{Service, ServiceId},

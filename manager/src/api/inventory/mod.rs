@@ -10,7 +10,7 @@ use crate::{
     dispatcher::VolumeRefresh,
     rpc::status::{author_of, of_find, of_propose},
 };
-use manager_core::{requests::find, state::State};
+use manager_core::{queries::find, state::State};
 use proto::wire::{self, inventory_server};
 use tonic::{Request, Response, Status};
 

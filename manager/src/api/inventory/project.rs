@@ -2,7 +2,7 @@
 
 use super::{InventoryService, views::hostname};
 use crate::consensus::author::Author;
-use manager_core::{images::project_files, orchestrator::placement, state::State, volumes::project_paths};
+use manager_core::{images::project_files, queries::placement, state::State, volumes::project_paths};
 use proto::{
     model::{Name, NodeId, UserRole, cluster::VOLUMES_LEVEL, project_files::volume_name},
     wire::{

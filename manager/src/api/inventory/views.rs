@@ -2,10 +2,13 @@
 
 use crate::api::volume_access::has_access;
 use manager_core::{
-    authz,
-    routes::edge_service,
-    state::{ObjectId, State},
-    volumes::{Owner, Status, is_defined_by_stack, is_host_path, users},
+    queries::ownership::is_own,
+    state::{
+        ObjectId, State,
+        derived::{claims::is_host_path, edge_service::edge_service},
+        records::volumes::{Owner, Status},
+    },
+    volumes::{is_defined_by_stack, users},
 };
 use proto::{
     model::{NodeId, Service, ServiceId, TaskState, User},
@@ -83,7 +86,7 @@ pub(super) fn volumes(
 /// Combines a node's summary of a volume with its record, if it has one.
 fn volume(user: Option<&User>, state: &State, node: NodeId, mut summary: VolumeSummary) -> ClusterVolume {
     let visible_name = |service: &Service| {
-        let is_visible = user.is_none_or(|user| authz::is_own(user, state, ObjectId::Service(service.id)));
+        let is_visible = user.is_none_or(|user| is_own(user, state, ObjectId::Service(service.id)));
         is_visible.then(|| service.spec.name.to_string())
     };
     let by_id = |id: &String| visible_name(state.service(id.parse::<ServiceId>().ok()?)?);

@@ -8,9 +8,9 @@ use crate::{
     rpc::status::{of_find, of_propose},
 };
 use manager_core::{
-    requests::find::{self, FindError},
-    state::State,
-    volumes::{self, VolumeError, is_host_path},
+    queries::find::{self, FindError},
+    state::{State, derived::claims::is_host_path},
+    volumes::{self, VolumeError},
 };
 use proto::{
     model::{NodeId, UserRole, mount_options::LOCAL_DRIVER},

@@ -5,7 +5,7 @@ use crate::rpc::status::of_find;
 use futures::{StreamExt, stream::select_all};
 use manager_core::{
     log_search::{Input, Merge, Newest, Scope},
-    requests::find::FindError,
+    queries::find::FindError,
 };
 use proto::wire::{LogBatch, SearchLogsRequest};
 use std::{

@@ -2,7 +2,7 @@
 
 use super::view::{View, can_report};
 use crate::rpc::status::of_find;
-use manager_core::requests::find;
+use manager_core::queries::find;
 use proto::{
     model::{
         HostPattern, NodeId, Timestamp,

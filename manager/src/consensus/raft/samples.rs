@@ -4,11 +4,8 @@
 
 use super::{Entry, Member, RaftId, TypeConfig, Written};
 use manager_core::{
-    certificates::{
-        HostCertificate,
-        testing::{issued_record, order},
-    },
-    state::{Change, Expect, NewTask, ObjectId, Transaction},
+    certificates::testing::{issued_record, order},
+    state::{Change, Expect, NewTask, ObjectId, Transaction, records::certificates::HostCertificate},
     testing::{cluster, service},
     updater::new_service,
 };
@@ -20,11 +17,13 @@ use openraft::{
         VoteRequest, VoteResponse,
     },
 };
-use proto::model::{
-    DesiredState, NetworkId, NodeId, ServiceId, SlotKey, TaskId, TaskReason, TaskState, TaskStatus,
-    Timestamp, cluster::FEATURE_LEVEL,
+use proto::{
+    model::{
+        DesiredState, NetworkId, NodeId, ServiceId, SlotKey, TaskId, TaskReason, TaskState, TaskStatus,
+        Timestamp, cluster::FEATURE_LEVEL,
+    },
+    testing::StoredValue,
 };
-use proto::testing::StoredValue;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     collections::{BTreeMap, BTreeSet},

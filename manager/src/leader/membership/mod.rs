@@ -14,8 +14,9 @@ use crate::{
     dispatcher::Hub,
 };
 use manager_core::{
-    cluster::{fence, membership, replacement},
-    liveness::Liveness,
+    cluster::{fence, membership},
+    queries::contacts::Liveness,
+    replacement,
     state::{Change, Expect, ObjectId, Refusal, State, Transaction},
 };
 use openraft::{

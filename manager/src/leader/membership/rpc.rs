@@ -9,8 +9,9 @@ use crate::{
 use manager_core::{
     cluster::{
         fence,
-        membership::{LEFT, check_demotion, departure, record_of_leaving, removal},
+        membership::{LEFT, check_demotion, departure, record_of_leaving},
     },
+    node_removal::removal,
     state::State,
 };
 use proto::{

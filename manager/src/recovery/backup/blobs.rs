@@ -16,7 +16,7 @@ use chacha20poly1305::{
         stream::{DecryptorBE32, EncryptorBE32},
     },
 };
-use manager_core::{images::Catalog, state::State};
+use manager_core::state::{State, records::catalog::Catalog};
 use proto::{
     content_digest::{ContentDigest, Hasher},
     model::Timestamp,

@@ -1,8 +1,12 @@
 //! Streams a backup with images from the leader.
 
 use super::{BackupKey, BlobWriter};
-use futures::{StreamExt, future::BoxFuture, stream, stream::BoxStream};
-use manager_core::{images::Catalog, state::State};
+use futures::{
+    StreamExt,
+    future::BoxFuture,
+    stream::{self, BoxStream},
+};
+use manager_core::state::{State, records::catalog::Catalog};
 use proto::{content_digest::ContentDigest, model::Timestamp, wire::BackupPiece};
 use std::{fs::File, io, path::PathBuf, sync::Arc};
 use tokio::{sync::mpsc, task::spawn_blocking};

@@ -2,8 +2,7 @@
 
 use super::{BackupError, BackupKey, BlobSink, BlobWriter, Header, read_state};
 use manager_core::{
-    images::CatalogChange,
-    state::{State, Transaction},
+    state::{State, Transaction, records::catalog_change::CatalogChange},
     testing::TestHarness,
 };
 use proto::{

@@ -1,7 +1,10 @@
 //! Seeded histories of a move or a restore, with a fault before each of the driver's steps in turn.
 
 use super::*;
-use crate::{reconcile::Reconciler, state::State};
+use crate::{
+    reconcile::Reconciler,
+    state::{State, records::backups::OperationKind},
+};
 use proto::model::{IdSource, NodeState};
 use std::collections::BTreeMap;
 

@@ -6,6 +6,7 @@ mod snapshots;
 
 use super::*;
 use crate::{
+    state::records::backups::{BackupSet, Operation, OperationId, Phase, Snapshot},
     testing::{ServiceBuilder, TestHarness, node, service},
     updater::preflight::TrialIds,
 };

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    authz::is_own_volume,
+    queries::ownership::is_own_volume,
     requests::{data, service::ServiceError},
     state::Refusal,
     volumes::{self, VolumeError},

@@ -3,6 +3,7 @@
 use super::*;
 use crate::{
     backups::retention::{DAY, HOUR},
+    state::records::backups::Location,
     testing::stack,
 };
 use proto::model::{BackupPolicy, Timestamp};

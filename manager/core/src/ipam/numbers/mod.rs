@@ -5,7 +5,13 @@
 mod tests;
 
 use super::intervals::Intervals;
-use crate::{networks::addresses_of, state::State};
+use crate::{
+    networks::addresses_of,
+    state::{
+        State,
+        invariants::addresses::{is_host, whole_blocks},
+    },
+};
 use proto::model::{BLOCK_SIZE, Network, NetworkKind, Node, NodeId, NodeLease};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -41,24 +47,6 @@ pub struct Placed {
     pub lease: Option<NodeLease>,
 }
 
-/// Whether a host index of a network can be allocated dynamically.
-pub fn is_usable(network: &Network, number: u32) -> bool {
-    network.ipv4.is_free_for_use(number) && is_host(network, number)
-}
-
-/// Whether a host index is valid for a container, inside or outside the network's IP range.
-pub fn is_host(network: &Network, number: u32) -> bool {
-    let subnet = network.ipv4.subnet;
-    let broadcast = u32::from(subnet.broadcast()) - u32::from(subnet.network());
-    let has_meaning_in_ipv6 = network.ipv6.is_some_and(|pool| {
-        let address = pool.address(number);
-        address == pool.gateway || address == pool.subnet.network()
-    });
-    (1..broadcast).contains(&number)
-        && network.ipv4.address(number) != network.ipv4.gateway
-        && !has_meaning_in_ipv6
-}
-
 /// Returns the host index of an address, or `None` if no container in the network can have it.
 pub fn host_index(network: &Network, address: Ipv4Addr) -> Option<u32> {
     let number = u32::from(address).checked_sub(u32::from(network.ipv4.subnet.network()))?;
@@ -69,12 +57,6 @@ pub fn host_index(network: &Network, address: Ipv4Addr) -> Option<u32> {
 pub fn total(network: &Network) -> u32 {
     let count = Numbers::new(network, [], []).free.len();
     u32::try_from(count).expect("an IPv4 subnet has fewer than 2^32 addresses")
-}
-
-/// The blocks that lie in a range with all their numbers.
-pub fn whole_blocks(numbers: &RangeInclusive<u32>) -> std::ops::Range<u32> {
-    let end = numbers.end().saturating_add(1);
-    numbers.start().div_ceil(BLOCK_SIZE)..end / BLOCK_SIZE
 }
 
 /// The numbers of a block.

@@ -1,7 +1,10 @@
 //! What is given out, in which order, and that nothing is given twice.
 
 use super::*;
-use crate::testing::{TestHarness, macvlan_in, network, node};
+use crate::{
+    state::invariants::addresses::is_usable,
+    testing::{TestHarness, macvlan_in, network, node},
+};
 use proptest::prelude::*;
 use proto::model::{Ipv6Pool, Network, NetworkSpec};
 

@@ -2,8 +2,8 @@
 
 use super::Table;
 use crate::{
-    networks::{others_holding, uses},
-    state::{IpamOwner, State},
+    networks::others_holding,
+    state::{IpamOwner, State, derived::services::uses_network},
 };
 use proto::model::{Network, NetworkId, NodeId, Service, ServiceId, Task, TaskId};
 use std::{
@@ -69,7 +69,7 @@ impl News {
     pub fn of(&self, table: &Table, before: &State, now: &State, network: &Network) -> Affected {
         let mut affected = Affected::default();
         let is_in = |id: &&ServiceId| {
-            let uses = now.service(**id).is_some_and(|service| uses(network, &service.spec));
+            let uses = now.service(**id).is_some_and(|service| uses_network(network, &service.spec));
             uses || table.services.contains_key(*id)
         };
         affected.services.extend(self.services.iter().filter(is_in).map(|&id| (id, BTreeSet::new())));
@@ -87,7 +87,7 @@ impl News {
 impl Affected {
     /// All there is in a network.
     pub fn all(state: &State, network: &Network) -> Self {
-        let users = state.services().filter(|service| uses(network, &service.spec));
+        let users = state.services().filter(|service| uses_network(network, &service.spec));
         let mut all = Self {
             nodes: network.nodes.keys().copied().collect(),
             services: users.map(|service| (service.id, BTreeSet::new())).collect(),

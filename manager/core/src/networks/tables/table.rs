@@ -2,10 +2,13 @@
 
 use super::{containers, news::Affected};
 use crate::{
-    networks::{data_path, holds_in, ports, uses},
-    orchestrator::slots::holds_node,
-    routes,
-    state::{Map, State},
+    networks::{data_path, holds_in},
+    queries::backends::is_backend,
+    state::{
+        Map, State,
+        derived::{services::uses_network, tasks::holds_node},
+        invariants::ports,
+    },
 };
 use proto::model::{
     Alias, DesiredState, EndpointState, EndpointsUpdate, Network, NetworkEndpoint, NetworkInfo, NetworkPeer,
@@ -83,7 +86,7 @@ impl Table {
         }
         // One that leaves the network is in it as long as one of its tasks is. One that is being removed has given its name up.
         let is_in = |service: &&Arc<Service>| {
-            !service.removing && (uses(network, &service.spec) || !endpoints.is_empty())
+            !service.removing && (uses_network(network, &service.spec) || !endpoints.is_empty())
         };
         let service = state.service(id).filter(is_in);
         let entry = service.map(|service| entry(network, service, endpoints, by_hand));
@@ -246,7 +249,7 @@ fn endpoint(state: &State, network: &Network, task: &Task) -> Option<NetworkEndp
     }
     let is_there = state.node(node).is_some_and(|node| node.status.state != NodeState::Down);
     let described = state.node(node).and_then(|node| node.description.as_ref());
-    let task_version = (network.spec.ingress && routes::is_backend(state, task)).then_some(task.task_version);
+    let task_version = (network.spec.ingress && is_backend(state, task)).then_some(task.task_version);
     let state = match task.desired {
         _ if task.status.state != TaskState::Running || !is_there => EndpointState::Idle,
         DesiredState::Ready | DesiredState::Running if task.status.is_ready() => EndpointState::Serving,

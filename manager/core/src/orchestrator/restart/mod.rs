@@ -7,7 +7,7 @@
 //! task's fault.
 //!
 //! Where a task that serves would have to be stopped along with it, such as one that its ended successor was to replace, the
-//! service's disruption budget (`budget`) is asked, and nothing is done until that allows it.
+//! service's disruption budget (`queries::budget`) is asked, and nothing is done until that allows it.
 
 mod policy;
 
@@ -15,18 +15,20 @@ pub(crate) use policy::ran_for;
 pub use policy::{RAN_WELL, delay_after};
 pub(super) use policy::{Verdict, judge};
 
-use super::{
-    global, is_lost, must_leave, order_in, replace,
-    slots::{SlotTasks, age},
-};
+use super::{global, must_leave, order_in, replace};
 use crate::{
     Decision,
     decision::unchanged,
     moment::Moment,
-    orchestrator::budget::Budget,
-    reconcile::Scope,
-    state::{Change, NewTask, State},
-    updater::canary,
+    queries::{
+        budget::Budget,
+        slots::{SlotTasks, age},
+    },
+    scope::Scope,
+    state::{
+        Change, NewTask, State,
+        derived::{services::slot_spec, tasks::is_lost},
+    },
 };
 use proto::model::{
     DesiredState, GivenUp, IdSource, RestartHistory, RolloutOrder, RolloutState, Service, SlotKey, Task,
@@ -110,7 +112,7 @@ fn settle(
     let newest_over = slot.live().filter(over).max_by_key(|task| age(task));
     let Some(task) = newest_over else { return };
     let survivors: Vec<&Task> = slot.live().filter(|task| !over(task)).collect();
-    let (_, wanted) = canary::wanted(service, slot.key);
+    let (_, wanted) = slot_spec(service, slot.key);
     let is_heir = |task: &Task| task.task_version == wanted && !must_leave(state, task);
     if survivors.iter().any(|task| is_heir(task)) {
         // A replacement is there already.
@@ -188,7 +190,10 @@ fn set_history(service: &Service, slot: SlotKey, history: RestartHistory) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{BROKEN_IMAGE, MISSING_IMAGE, ServiceBuilder, TestHarness, node, service};
+    use crate::{
+        queries::contacts::Liveness,
+        testing::{BROKEN_IMAGE, MISSING_IMAGE, ServiceBuilder, TestHarness, node, service},
+    };
     use proto::model::{FailureAction, RestartCondition, RestartPolicy, RolloutConfig, ServiceId};
     use std::time::Duration;
 
@@ -369,7 +374,7 @@ mod tests {
         let (mut harness, web) = harness(service("web"));
         harness.fail_one(web);
         harness.pass();
-        harness.liveness = crate::liveness::Liveness { leader_since: harness.now, ..Default::default() };
+        harness.liveness = Liveness { leader_since: harness.now, ..Default::default() };
         harness.now = Timestamp(harness.now.0 + 4_999);
         harness.pass();
         assert_eq!(harness.live(web)[0].desired, DesiredState::Ready);

@@ -2,12 +2,15 @@
 
 use super::{numbers, payloads, priorities};
 use crate::{
-    orchestrator::{
-        global,
-        slots::{Slots, holds_node, is_given_up, is_live},
-        volume_binding,
+    orchestrator::global,
+    queries::slots::{Slots, is_given_up},
+    state::{
+        State,
+        derived::{
+            tasks::{holds_node, is_live},
+            volume_binding,
+        },
     },
-    state::State,
 };
 use proptest::{prelude::*, test_runner::TestCaseError};
 use proto::model::{

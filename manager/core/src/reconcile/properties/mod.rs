@@ -13,6 +13,7 @@ mod wish;
 
 use super::*;
 use crate::{
+    scope::PAUSE_MAX,
     state::{Change, State},
     testing::{TestHarness, node, service},
 };

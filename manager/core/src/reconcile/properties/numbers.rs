@@ -2,8 +2,7 @@
 
 use crate::{
     networks::networks_of,
-    orchestrator::slots::holds_node,
-    state::{IpamOwner, State},
+    state::{IpamOwner, State, derived::tasks::holds_node},
 };
 use proptest::{prelude::*, test_runner::TestCaseError};
 use proto::model::NetworkId;

@@ -1,7 +1,11 @@
 //! Secrets that come, get new contents, are used by services, and go.
 
 use super::churn::{pick, services};
-use crate::{payloads, requests::payload::remove, state::State, testing::TestHarness};
+use crate::{
+    requests::payload::remove,
+    state::{State, invariants::payloads},
+    testing::TestHarness,
+};
 use proptest::{prelude::*, test_runner::TestCaseError};
 use proto::model::{PayloadId, PayloadUse, Roll, payload::PAYLOAD_MODE};
 

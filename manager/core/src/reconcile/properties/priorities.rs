@@ -1,8 +1,8 @@
 //! What holds of services of several priorities.
 
 use crate::{
-    orchestrator::{placement, slots::is_live},
-    state::State,
+    queries::placement,
+    state::{State, derived::tasks::is_live},
 };
 use proptest::{prelude::*, test_runner::TestCaseError};
 use proto::model::{Availability, Node, NodeState, Preemption, SlotKey, Task, TaskState};

@@ -3,7 +3,7 @@
 use crate::{
     dispatch::{affected_nodes::News, assignments::SentAssignments},
     networks::Tables,
-    orchestrator::slots::holds_node,
+    state::derived::tasks::holds_node,
     testing::TestHarness,
 };
 use proptest::{prelude::*, test_runner::TestCaseError};

@@ -5,7 +5,7 @@ use crate::{
     networks,
     requests::{network, service::Control, stack::Action},
     routes::list,
-    state::Refusal,
+    state::{Refusal, derived::edge_service::edge_service},
     testing::{BROKEN_IMAGE, route, service, stack},
     updater::GoBack,
 };
@@ -189,9 +189,9 @@ fn one_deployment_replaces_port_80_with_a_route_and_changes_the_tasks() {
     let routed = service("shop_web").image("app:2").route("shop.test", 80);
     harness.deploy(stack("shop").service(routed), false).unwrap();
     harness.pass();
-    assert!(crate::routes::edge_service(&harness.state).is_none(), "a rollback still needs the port");
+    assert!(edge_service(&harness.state).is_none(), "a rollback still needs the port");
     harness.settle();
-    assert!(crate::routes::edge_service(&harness.state).is_some());
+    assert!(edge_service(&harness.state).is_some());
 }
 
 #[test]
@@ -205,6 +205,6 @@ fn one_deployment_replaces_the_last_route_with_port_80() {
         assert!(harness.deploy(published(), true).unwrap_err().contains("cannot publish port 80/tcp"));
         harness.remove(wiki);
         harness.deploy(published(), true).unwrap();
-        assert!(crate::routes::edge_service(&harness.state).is_none());
+        assert!(edge_service(&harness.state).is_none());
     }
 }

@@ -2,9 +2,10 @@
 
 use super::{assert_rejected, harness};
 use crate::{
-    certificates::{self, Issuer, Source},
+    certificates::{self, Source},
     requests::cluster::update,
     routes::{EdgeConfig, list},
+    state::records::certificates::Issuer,
     testing::{TestHarness, service},
 };
 use proto::model::{BuiltinServer, BuiltinSite, Cluster, RouteTarget, RouteTls};

@@ -5,8 +5,8 @@ use crate::{
     networks,
     reconcile::Reconciler,
     requests::service::{Control, ServiceError, check_not_edge, create},
-    routes::{edge_service, list, replace_proxy},
-    state::Change,
+    routes::{list, replace_proxy},
+    state::{Change, derived::edge_service::edge_service},
     testing::{TestHarness, node, route, service},
     updater::GoBack,
 };

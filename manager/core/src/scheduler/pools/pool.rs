@@ -5,7 +5,7 @@
 
 use super::wishes::Wishes;
 use crate::{
-    orchestrator::placement,
+    queries::placement,
     scheduler::{
         filter::{self, Need, Unfit},
         node_set::{NodeSet, Rank},

@@ -1,10 +1,9 @@
 //! What tasks ask of a node that does not change while others are placed.
 
 use crate::{
-    networks::ports::PortNumber,
-    orchestrator::placement,
+    queries::placement,
     scheduler::{filter::Need, rules::Trait},
-    state::host_ports,
+    state::{host_ports, invariants::ports::PortNumber},
 };
 use proto::model::{Constraint, DeviceChoices, NetworkId, Platform, Preference, TaskSpec, Toleration};
 use std::collections::BTreeMap;

@@ -27,7 +27,7 @@ mod victims;
 use super::{Placing, explain, filter::Need, node_capacity::NodeCapacity};
 use crate::{
     decision::unchanged,
-    orchestrator::{
+    queries::{
         budget::{Budget, as_seen},
         slots::SlotTasks,
     },

@@ -5,15 +5,15 @@ use super::{
     victims::{self, Candidate},
 };
 use crate::{
-    orchestrator::{
-        budget::is_available,
-        slots::{SlotTasks, holds_node, is_live},
-    },
+    queries::{budget::is_available, slots::SlotTasks},
     scheduler::{
         filter::{self, Need},
         node_capacity::NodeCapacity,
     },
-    state::State,
+    state::{
+        State,
+        derived::tasks::{holds_node, is_live},
+    },
 };
 use proto::model::{Priority, ServiceId, Task, TaskState};
 use std::{collections::BTreeMap, sync::Arc};

@@ -9,7 +9,7 @@ mod rules_kept;
 mod waiting;
 
 use crate::{
-    liveness::Liveness,
+    queries::contacts::Liveness,
     state::Change,
     testing::{
         BROKEN_ON_FIRST_IMAGE, MISSING_ON_FIRST_IMAGE, NodeBuilder, ServiceBuilder, TestHarness, node,

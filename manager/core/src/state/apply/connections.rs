@@ -1,10 +1,7 @@
 //! Applying changes of the networks that one task is connected to by hand.
 
 use super::Refusal;
-use crate::{
-    state::{Event, IpamOwner, ObjectId, State},
-    volumes,
-};
+use crate::state::{Event, IpamOwner, ObjectId, State, derived::claims};
 use proto::model::{Alias, NetworkAddress, NetworkId, Task, TaskConnection, TaskId, TaskState, TaskStatus};
 use std::collections::BTreeSet;
 
@@ -80,7 +77,7 @@ impl State {
             let (had_begun, connections) = (task.status.running_at.is_some(), task.connections.len());
             super::tasks::advance(task, status);
             has_begun = !had_begun && task.status.running_at.is_some();
-            has_data = volumes::has_data(&task.spec);
+            has_data = claims::has_data(&task.spec);
             note_carried_out(task, status.connections_version, &mut left);
             // How far its container is the node knows, and not what comes of its end, or of a network that it has left.
             is_told = task.status.state.is_terminal() || task.connections.len() != connections;

@@ -9,8 +9,11 @@ mod stacks;
 mod sure;
 mod tasks;
 
-use super::{Change, Event, EventKind, Expect, IpamOwner, ObjectId, State, Transaction};
-use crate::{images::CatalogError, networks::ports::PortNumber, routes};
+use super::{
+    Change, Event, EventKind, Expect, IpamOwner, ObjectId, State, Transaction,
+    invariants::{ports::PortNumber, route_claims::check_cluster_put},
+    records::catalog_change::CatalogError,
+};
 use proto::model::{Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Service, cluster::HOMES_LEVEL};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -149,7 +152,7 @@ impl State {
     fn apply_change(&mut self, change: &Change, expected: &[Expect]) -> Result<Option<Event>, Refusal> {
         match change {
             Change::PutCluster(cluster) => {
-                let checked = routes::check_cluster_put(self, cluster, expected);
+                let checked = check_cluster_put(self, cluster, expected);
                 checked.map_err(|error| Refusal::Route(error.to_string()))?;
                 self.check_encryption_kept(cluster)?;
                 Ok(Some(self.put_cluster(cluster)))

@@ -1,16 +1,16 @@
 //! Applying changes of networks, and of what nodes hold of them.
 
 use super::{Refusal, deleted, put};
-use crate::{
-    ipam,
-    state::{Event, IpamOwner, ObjectId, State},
+use crate::state::{
+    Event, IpamOwner, ObjectId, State,
+    invariants::addresses::{self, whole_blocks},
 };
 use proto::model::{Network, NetworkId, NodeId, NodeLease};
 use std::sync::Arc;
 
 impl State {
     pub(super) fn put_network(&mut self, network: &Network) -> Result<Event, Refusal> {
-        let clashes = |other: &&Arc<Network>| other.id != network.id && ipam::clash(other, network);
+        let clashes = |other: &&Arc<Network>| other.id != network.id && addresses::clash(other, network);
         if let Some(other) = self.networks().find(clashes) {
             return Err(Refusal::NetworkClash(other.id));
         }
@@ -84,7 +84,7 @@ impl State {
             return Err(Refusal::NotFound(ObjectId::Node(node)));
         }
         self.check_number(network.id, lease.number, IpamOwner::Node(node))?;
-        let blocks = ipam::whole_blocks(&network.ipv4.numbers());
+        let blocks = whole_blocks(&network.ipv4.numbers());
         let is_good = |block: u32| {
             blocks.contains(&block)
                 && self.blocks.get(&(network.id, block)).is_none_or(|&holder| holder == node)

@@ -1,10 +1,7 @@
 //! Applying changes of secrets and configs.
 
 use super::{Refusal, deleted, put};
-use crate::{
-    payloads,
-    state::{Event, ObjectId, State},
-};
+use crate::state::{Event, ObjectId, State, invariants::payloads};
 use proto::model::{Content, ContentVersion, Payload, PayloadId, PayloadKind, Roll, Service, Timestamp};
 use std::{
     collections::{BTreeMap, BTreeSet},

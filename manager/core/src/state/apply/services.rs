@@ -1,10 +1,9 @@
 //! Applying changes of services: their specs, their rollouts and their restarts.
 
 use super::{Refusal, deleted, put};
-use crate::{
-    networks::ports,
-    routes,
-    state::{Event, Expect, IpamOwner, NewRun, ObjectId, State},
+use crate::state::{
+    Event, Expect, IpamOwner, NewRun, ObjectId, State,
+    invariants::{ports, route_claims::check_service_put},
 };
 use proto::model::{
     Autoscaling, Cron, ImageWatch, JobRun, NetworkId, RestartHistory, Rollout, Service, ServiceId,
@@ -23,8 +22,7 @@ impl State {
             return Err(Refusal::NotFound(ObjectId::Network(gone.network)));
         }
         self.check_payloads(&service)?;
-        routes::check_service_put(self, &service, expected)
-            .map_err(|error| Refusal::Route(error.to_string()))?;
+        check_service_put(self, &service, expected).map_err(|error| Refusal::Route(error.to_string()))?;
         let (id, version) = (service.id, self.version);
         let before = self.services.get(&id).cloned();
         if let Some(ports::Clash { port, holder }) = ports::clash(self, before.as_deref(), &service) {

@@ -1,15 +1,13 @@
 //! Applying changes of tasks.
 
 use super::{Refusal, deleted, put};
-use crate::{
-    state::{
-        Event, IpamOwner, NewTask, ObjectId, Served, State, TaskKey,
-        btree::{Map, Set},
-        failures::{Failure, failure},
-        loads,
-    },
-    updater::canary,
-    volumes,
+use crate::state::{
+    Event, IpamOwner, NewTask, ObjectId, Served, State, TaskKey,
+    btree::{Map, Set},
+    derived::{claims, services::slot_spec, volume_usage::required_by},
+    failures::{Failure, failure},
+    invariants::holds::pending_reason,
+    loads,
 };
 use proto::model::{
     DesiredState, GenericResources, NetworkAddress, NetworkId, NodeId, Preemptor, ServiceId, ServiceSpec,
@@ -28,7 +26,7 @@ impl State {
         }
         let service =
             self.services.get(&new.service).ok_or(Refusal::NotFound(ObjectId::Service(new.service)))?;
-        let (spec, task_version) = canary::wanted(service, new.slot);
+        let (spec, task_version) = slot_spec(service, new.slot);
         let unusual = TaskExtras {
             start_after: new.start_after,
             moved: new.moved.clone(),
@@ -85,7 +83,7 @@ impl State {
             self.check_takes_part(network, node)?;
         }
         // A hold may have been committed since the scheduler decided.
-        let is_held = |task: &Arc<Task>| crate::backups::pending_reason(self, task, Some(node)).is_some();
+        let is_held = |task: &Arc<Task>| pending_reason(self, task, Some(node)).is_some();
         if self.backups.may_hold_tasks() && self.task(id).is_some_and(is_held) {
             return Ok(None);
         }
@@ -95,7 +93,7 @@ impl State {
             if task.status.state >= TaskState::Assigned {
                 return false;
             }
-            has_data = volumes::has_data(&task.spec);
+            has_data = claims::has_data(&task.spec);
             task.node = Some(node);
             task.addresses = addresses.to_vec();
             if !generic.is_empty() {
@@ -106,7 +104,7 @@ impl State {
             advance(task, &TaskStatus { state: TaskState::Assigned, ..status })
         });
         if has_data {
-            let required = self.task(id).map(|task| volumes::required_by(self, task)).unwrap_or_default();
+            let required = self.task(id).map(|task| required_by(self, task)).unwrap_or_default();
             if !required.is_empty() {
                 self.change_task(id, |task| {
                     task.unusual.required_volumes = required.into();

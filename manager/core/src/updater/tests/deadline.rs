@@ -1,7 +1,7 @@
 //! A slot whose task does not run in time counts as failed.
 
 use super::{harness, images, rollout, web};
-use crate::{liveness::Liveness, testing::ServiceBuilder};
+use crate::{queries::contacts::Liveness, testing::ServiceBuilder};
 use proto::model::{FailureAction, RolloutConfig, RolloutState, ServiceSpec};
 use std::time::Duration;
 

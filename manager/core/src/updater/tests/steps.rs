@@ -1,7 +1,7 @@
 //! How a rollout goes from slot to slot.
 
 use super::{harness, images, rollout, web};
-use crate::{liveness::Liveness, state::State, testing::service};
+use crate::{queries::contacts::Liveness, state::State, testing::service};
 use proto::model::{Availability, DesiredState, RolloutOrder, RolloutState, TaskState};
 use std::time::Duration;
 

@@ -8,6 +8,7 @@ mod removal;
 use super::*;
 use crate::{
     requests::data,
+    state::records::volumes::Contents,
     testing::{ServiceBuilder, TestHarness, node, service},
 };
 use proto::model::{Availability, BindOptions, MountKind, NodeId, ServiceId, Timestamp};

@@ -1,7 +1,10 @@
 //! How records follow observations and upgrades.
 
 use super::*;
-use crate::state::State;
+use crate::state::{
+    State,
+    records::volumes::{Owner, Status},
+};
 use proto::model::cluster::VOLUMES_LEVEL;
 
 #[test]

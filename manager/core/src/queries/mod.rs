@@ -1,0 +1,16 @@
+//! Read-only queries that several rules share. They read the state, and import no rule.
+
+pub(crate) mod backends;
+pub mod backups;
+pub(crate) mod budget;
+pub mod conditions;
+pub mod contacts;
+pub mod credentials;
+pub mod dependencies;
+pub(crate) mod edge;
+pub mod features;
+pub mod find;
+pub mod ownership;
+pub mod placement;
+pub(crate) mod slots;
+pub mod taints;

@@ -1,0 +1,11 @@
+//! Properties that follow from the records. [`State::apply`](super::State::apply), its indexes and the rules share them.
+//!
+//! A change to one that `apply` uses needs a new feature level.
+
+pub mod claims;
+pub mod edge_service;
+pub(crate) mod nodes;
+pub mod services;
+pub(crate) mod tasks;
+pub mod volume_binding;
+pub(crate) mod volume_usage;

@@ -1,0 +1,455 @@
+//! The replicated records of backups, restores and moves.
+
+use super::volumes::{Owner, VolumeRecord};
+use proto::model::{BackupMode, BackupPolicy, BackupTarget, Id, NodeId, Timestamp, id::Kind};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+/// The ID of a backup set.
+pub type SetId = Id<BackupSet>;
+/// The ID of an operation.
+pub type OperationId = Id<Operation>;
+
+impl Kind for BackupSet {
+    const NAME: &'static str = "backup set";
+}
+
+impl Kind for Operation {
+    const NAME: &'static str = "volume operation";
+}
+
+/// The part of the state that [`State::backups`](crate::state::State::backups) returns.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeBackups {
+    /// The policy of volumes in which services keep data, unless they have their own.
+    pub default_policy: Option<StoredPolicy>,
+    /// By volume name, which may be a template.
+    pub policies: BTreeMap<String, Arc<StoredPolicy>>,
+    /// The bucket.
+    pub target: Option<BackupTarget>,
+    /// When the bucket's URL last changed.
+    pub target_since: Timestamp,
+    /// Whether the cluster was restored from the bucket, and not resumed. The bucket is read-only, and nothing is scheduled.
+    pub is_standby: bool,
+    /// Whether no task is assigned to a node.
+    pub holds_services: bool,
+    /// The sets that await an automatic restore. Their tasks stay pending. The switch of a restore removes its sets.
+    pub awaiting_restore: BTreeSet<SetId>,
+    /// The copy of the cluster state in the bucket.
+    pub cluster_copy: ClusterCopy,
+    /// The snapshots of each volume.
+    pub sets: BTreeMap<SetId, Arc<BackupSet>>,
+    /// Running and recent operations.
+    pub operations: BTreeMap<OperationId, Arc<Operation>>,
+    /// Old copies that are yet to be renamed or removed.
+    pub retirements: Vec<Retirement>,
+}
+
+/// A policy with its origin.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredPolicy {
+    /// The policy.
+    pub policy: BackupPolicy,
+    /// The stack whose Compose file declares it.
+    pub stack: Option<String>,
+    /// When its schedule was set.
+    pub since: Timestamp,
+}
+
+/// The outcome of writing the cluster state to the bucket.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterCopy {
+    /// The time of the last good copy.
+    pub at: Option<Timestamp>,
+    /// Why the last attempt failed.
+    pub error: Option<String>,
+}
+
+/// The snapshots of one volume. It follows moves and restores, and outlives the volume.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupSet {
+    /// Its ID, from which the password of its repositories is derived.
+    pub id: SetId,
+    /// The version of the state at its last change; zero if it is not stored yet.
+    pub version: u64,
+    /// When it was created.
+    pub created_at: Timestamp,
+    /// The volume's name.
+    pub name: String,
+    /// The volume's owner.
+    pub owner: Owner,
+    /// The volume's labels, which a restored volume gets.
+    pub labels: BTreeMap<String, String>,
+    /// The node that has or last had the volume.
+    pub node: NodeId,
+    /// That node's hostname.
+    pub hostname: String,
+    /// Newest first.
+    pub snapshots: Vec<Snapshot>,
+    /// The repositories that have or had snapshots.
+    pub repositories: BTreeSet<Location>,
+    /// The repositories that failed verification, with the cause.
+    pub damaged: Vec<(Location, String)>,
+    /// When a snapshot was last started.
+    pub attempted_at: Option<Timestamp>,
+    /// How many snapshots have failed in a row.
+    pub failures: u32,
+    /// Why the last snapshot failed.
+    pub error: Option<String>,
+    /// When maintenance was last started.
+    pub maintained_at: Option<Timestamp>,
+    /// Why the last maintenance or verification failed.
+    pub maintenance_error: Option<String>,
+    /// When maintenance or a verification last succeeded.
+    pub verified_at: Option<Timestamp>,
+}
+
+/// Where a repository is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Location {
+    /// On a holder.
+    Node(NodeId),
+    /// In the bucket.
+    Bucket,
+}
+
+/// A volume's data at one time.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Snapshot {
+    /// Its ID, which volumes that were captured together share.
+    pub id: String,
+    /// When it was taken.
+    pub created_at: Timestamp,
+    /// How it was taken.
+    pub mode: BackupMode,
+    /// The size of its files; zero if it is only known from a listing.
+    pub size_bytes: u64,
+    /// What it added to the first repository.
+    pub added_bytes: u64,
+    /// How long the writers were frozen.
+    pub pause_ms: i64,
+    /// The repositories that have it.
+    pub locations: BTreeSet<Location>,
+    /// Whether retention keeps it for the whole period: a user took it, or it is the last one of data that was replaced or removed.
+    pub is_pinned: bool,
+}
+
+/// A snapshot, restore or move of volumes, or work on their repositories.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Operation {
+    /// Its ID.
+    pub id: OperationId,
+    /// The version of the state at its last change; zero if it is not stored yet.
+    pub version: u64,
+    /// The version of the state that it was planned from, which orders the operations of a volume.
+    pub sequence: u64,
+    /// What it does.
+    pub kind: OperationKind,
+    /// At least one. The first is the one that was requested.
+    pub volumes: Vec<OperationVolume>,
+    /// The node that has or last had the volumes.
+    pub source: NodeId,
+    /// The node that has the data afterwards. Only a restore or a move has another one than `source`.
+    pub target: NodeId,
+    /// The services that it stops and starts.
+    pub services: Vec<String>,
+    /// Whether the schedule started it.
+    pub is_scheduled: bool,
+    /// When it was requested.
+    pub started_at: Timestamp,
+    /// How far it is.
+    pub phase: Phase,
+    /// When it entered the phase.
+    pub phase_since: Timestamp,
+    /// Why it failed.
+    pub error: Option<String>,
+    /// Notes for the user.
+    pub notes: Vec<String>,
+    /// Whether `target` may have staging directories or dumps, which are to be discarded once it has finished.
+    pub has_leftovers: bool,
+}
+
+/// What an operation does.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OperationKind {
+    /// Takes a snapshot of each volume.
+    Snapshot {
+        /// The mode of all volumes.
+        mode: BackupMode,
+    },
+    /// Restores a snapshot of each volume.
+    Restore {
+        /// The name of a new volume, which leaves the original and its services alone.
+        new_name: Option<String>,
+    },
+    /// Moves the volumes.
+    Move,
+    /// Reads all data of the repositories.
+    Verify,
+    /// Removes snapshots.
+    Remove {
+        /// Their IDs.
+        snapshots: Vec<String>,
+        /// Whether the set and its repositories are removed too.
+        all: bool,
+    },
+    /// Applies retention, and verifies a part of the data.
+    Maintenance,
+}
+
+/// One volume of an operation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OperationVolume {
+    /// Its name.
+    pub name: String,
+    /// Its owner.
+    pub owner: Owner,
+    /// Its backup set. Only a move may have none.
+    pub set: Option<SetId>,
+    /// The snapshot that is taken or restored; empty for other kinds.
+    pub snapshot: String,
+}
+
+/// The committed progress of an operation. It can fail in any phase, which finishes it.
+///
+/// ```text
+/// restore, move:  Queued -> Running -> Stopping -> Switching -> Finished
+/// snapshot:       Queued -> Running -> Stopping (in mode stop) -> Storing -> Finished
+/// others:         Queued -> Running -> Finished
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Phase {
+    /// It waits for an earlier operation or a retirement.
+    Queued,
+    /// It works while the services run.
+    Running,
+    /// The volumes are held: their tasks stop, and then the final pass runs.
+    Stopping,
+    /// The volumes are held, and the complete staging directories are committed. It cannot be canceled.
+    Switching,
+    /// The capture is complete, and is stored in the repositories.
+    Storing,
+    /// It has succeeded or failed.
+    Finished,
+}
+
+/// A copy that must not be used again under its name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Retirement {
+    /// The volume's name.
+    pub name: String,
+    /// The node that has the copy.
+    pub node: NodeId,
+    /// The volume's owner.
+    pub owner: Owner,
+    /// Its new name.
+    pub keep_as: String,
+    /// Whether it is removed a day after it was renamed, because the same data is on another node.
+    pub expires: bool,
+    /// When it was renamed. Until then, no task is assigned to it.
+    pub renamed_at: Option<Timestamp>,
+}
+
+/// A part of [`Change::ChangeBackups`](crate::state::Change::ChangeBackups).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BackupChange {
+    /// Sets or removes a policy.
+    SetPolicy {
+        /// The volume; `None` for the default.
+        volume: Option<String>,
+        /// The policy.
+        policy: Option<Box<StoredPolicy>>,
+    },
+    /// Sets or removes the bucket. Another URL forgets what the old bucket has.
+    SetTarget {
+        /// The bucket.
+        target: Option<BackupTarget>,
+        /// The leader's time.
+        at: Timestamp,
+    },
+    /// Sets [`VolumeBackups::is_standby`].
+    SetStandby(bool),
+    /// Sets [`VolumeBackups::holds_services`].
+    HoldServices(bool),
+    /// Adds a set to [`VolumeBackups::awaiting_restore`], or removes it.
+    AwaitRestore {
+        /// The set.
+        set: SetId,
+        /// Whether it is added.
+        is_awaited: bool,
+    },
+    /// Sets [`VolumeBackups::cluster_copy`].
+    SetClusterCopy(ClusterCopy),
+    /// Adds or replaces a set. Rejected as stale unless the stored one has its `version`.
+    PutSet(Box<BackupSet>),
+    /// Removes a set.
+    RemoveSet(SetId),
+    /// Adds or replaces an operation. Rejected as stale unless the stored one has its `version`, or if it is new and another
+    /// operation on one of its volumes has changed since it was planned.
+    PutOperation(Box<Operation>),
+    /// Adds or replaces the retirement with its node and `keep_as`.
+    PutRetirement(Retirement),
+    /// Removes a retirement.
+    RemoveRetirement {
+        /// Its node.
+        node: NodeId,
+        /// Its new name.
+        keep_as: String,
+    },
+}
+
+impl VolumeBackups {
+    /// Returns whether no backup feature has left anything in the state.
+    pub(crate) fn is_unused(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns the bucket's location, if there is one and it may be written.
+    pub fn writable_bucket(&self) -> Option<Location> {
+        (self.target.is_some() && !self.is_standby).then_some(Location::Bucket)
+    }
+
+    /// Returns whether a node's copy is yet to be renamed.
+    pub fn is_retiring(&self, name: &str, node: NodeId) -> bool {
+        self.retirements.iter().any(|it| it.renamed_at.is_none() && it.node == node && it.name == name)
+    }
+
+    /// Returns a set.
+    pub fn set(&self, id: SetId) -> Option<&BackupSet> {
+        self.sets.get(&id).map(AsRef::as_ref)
+    }
+
+    /// Returns the sets of the volumes with a name.
+    pub fn sets_named<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a BackupSet> {
+        self.sets.values().map(|set| &**set).filter(move |set| set.name == name)
+    }
+
+    /// Returns a running or recent operation.
+    pub fn operation(&self, id: OperationId) -> Option<&Operation> {
+        self.operations.get(&id).map(AsRef::as_ref)
+    }
+
+    /// Returns the operations that have not finished.
+    pub fn active(&self) -> impl Iterator<Item = &Operation> {
+        self.operations.values().map(|it| &**it).filter(|it| !it.is_finished())
+    }
+}
+
+impl BackupSet {
+    /// Returns a set without snapshots.
+    pub fn new(id: SetId, copy: &VolumeRecord, now: Timestamp) -> Self {
+        Self {
+            id,
+            version: 0,
+            created_at: now,
+            name: copy.name.clone(),
+            owner: copy.owner.clone(),
+            labels: BTreeMap::new(),
+            node: copy.node,
+            hostname: copy.hostname.clone(),
+            snapshots: Vec::new(),
+            repositories: BTreeSet::new(),
+            damaged: Vec::new(),
+            attempted_at: None,
+            failures: 0,
+            error: None,
+            maintained_at: None,
+            maintenance_error: None,
+            verified_at: None,
+        }
+    }
+
+    /// Returns the path of its repositories.
+    pub fn repository(&self) -> String {
+        format!("volumes/{}-{}", self.name, self.id)
+    }
+
+    /// Returns a snapshot by its full ID.
+    pub fn snapshot(&self, id: &str) -> Option<&Snapshot> {
+        self.snapshots.iter().find(|snapshot| snapshot.id == id)
+    }
+
+    /// Returns whether a repository failed verification.
+    pub fn is_damaged(&self, location: Location) -> bool {
+        self.damaged.iter().any(|(damaged, _)| *damaged == location)
+    }
+
+    /// Returns whether an undamaged repository has a snapshot.
+    pub fn is_good(&self, snapshot: &Snapshot) -> bool {
+        snapshot.locations.iter().any(|&location| !self.is_damaged(location))
+    }
+
+    /// Keeps the last snapshot of data that is gone from being displaced by those of its successor.
+    pub(crate) fn pin_newest(&mut self) {
+        if let Some(newest) = self.snapshots.first_mut() {
+            newest.is_pinned = true;
+        }
+    }
+
+    /// Forgets a repository, and the snapshots that no other one has.
+    pub fn remove_repository(&mut self, location: Location) {
+        self.repositories.remove(&location);
+        self.damaged.retain(|(damaged, _)| *damaged != location);
+        self.snapshots.retain_mut(|snapshot| {
+            snapshot.locations.remove(&location);
+            !snapshot.locations.is_empty()
+        });
+    }
+}
+
+impl Operation {
+    /// Returns whether it has succeeded or failed.
+    pub fn is_finished(&self) -> bool {
+        self.phase == Phase::Finished
+    }
+
+    /// Returns the name of the volume that a restore creates beside the original.
+    pub fn new_name(&self) -> Option<&str> {
+        match &self.kind {
+            OperationKind::Restore { new_name } => new_name.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// Returns the name that one of its volumes has on the target.
+    pub fn target_name<'a>(&'a self, volume: &'a OperationVolume) -> &'a str {
+        self.new_name().unwrap_or(&volume.name)
+    }
+
+    /// Returns whether it must not run at the same time as another.
+    pub fn conflicts_with(&self, other: &Operation) -> bool {
+        self.id != other.id && self.names().any(|name| other.names().any(|it| it == name))
+    }
+
+    /// Returns the names of its volumes, including a new one.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.volumes.iter().map(|volume| volume.name.as_str()).chain(self.new_name())
+    }
+}
+
+impl OperationKind {
+    /// Returns the name that the API reports.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Snapshot { .. } => "snapshot",
+            Self::Restore { .. } => "restore",
+            Self::Move => "move",
+            Self::Verify => "verify",
+            Self::Remove { .. } => "remove",
+            Self::Maintenance => "maintenance",
+        }
+    }
+
+    /// Returns whether it ends with a switch to new data.
+    pub fn switches(&self) -> bool {
+        matches!(self, Self::Restore { .. } | Self::Move)
+    }
+
+    /// Returns whether it reads or writes volumes, and not only repositories.
+    pub fn touches_volumes(&self) -> bool {
+        self.switches() || matches!(self, Self::Snapshot { .. })
+    }
+}
