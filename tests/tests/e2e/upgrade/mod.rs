@@ -1,8 +1,8 @@
 //! Upgrades from a release to the current binary. `deploy/check` builds the release, and sets `SHOAL_BIN_BEFORE` to its binary and
 //! `SHOAL_RELEASE_BEFORE` to its version.
 //!
-//! The current feature level is higher than the released one, so the released binary can be a manager only until the cluster's
-//! level has risen.
+//! A release with a lower feature level can be a manager only until the cluster's level has risen. One with the current level can
+//! always be a manager.
 
 mod since_0_2;
 
@@ -41,10 +41,18 @@ fn released_level() -> Result<u32> {
     match env::var("SHOAL_RELEASE_BEFORE").unwrap_or_default().as_str() {
         "0.1" => Ok(7),
         "0.2" => Ok(12),
+        "0.3" => Ok(13),
         other => {
-            bail!("SHOAL_RELEASE_BEFORE is {other:?}: set it to 0.1 or 0.2, the version of SHOAL_BIN_BEFORE")
+            bail!(
+                "SHOAL_RELEASE_BEFORE is {other:?}: set it to 0.1, 0.2 or 0.3, the version of SHOAL_BIN_BEFORE"
+            )
         }
     }
+}
+
+/// Returns whether the upgrade raises the cluster's feature level.
+fn raises_level() -> Result<bool> {
+    Ok(released_level()? < FEATURE_LEVEL)
 }
 
 /// Returns the cluster's feature level.
@@ -203,7 +211,7 @@ fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) ->
     let clients =
         Clients::start(MANAGERS.map(|name| cluster.node(name).clone()).to_vec(), &registers, CLIENTS, 1);
 
-    // m1 is rolled back midway, which is allowed because m3 still holds the feature level down.
+    // m1 is rolled back midway, which is allowed because the feature level cannot rise before m3 is upgraded.
     let steps = [
         ("m1", current),
         ("m2", current),
@@ -278,9 +286,22 @@ fn toggle_node_access(cluster: &TestCluster, released: &Path, was_on: bool) -> R
     cluster.wait_until("the setting applies to the client", SOON, || Ok(reaches(&client, &url) != was_on))
 }
 
-/// Rolls m2 back after the upgrade, which the released binary rejects, and upgrades it again.
+/// Rolls m2 back after the upgrade, and upgrades it again. The released binary rejoins Raft unless the feature level has risen.
 fn roll_back_after_upgrade(cluster: &TestCluster, released: &Path, current: &Path) -> Result<()> {
     restart(cluster, "m2", released)?;
+    if raises_level()? {
+        await_too_old(cluster, "m2")?;
+    } else {
+        all_ready(cluster)?;
+        cluster.check_agreement(&MANAGERS)?;
+    }
+    restart(cluster, "m2", current)?;
+    all_ready(cluster)?;
+    cluster.check_agreement(&MANAGERS)
+}
+
+/// Waits until a manager logs that it does not support the cluster's feature level.
+fn await_too_old(cluster: &TestCluster, manager: &str) -> Result<()> {
     // Versions 0.1 and 0.2 word the error differently. Both may fail to decode a newer log entry before they check the level.
     let reasons = [
         format!("features of level {FEATURE_LEVEL}"),
@@ -288,12 +309,9 @@ fn roll_back_after_upgrade(cluster: &TestCluster, released: &Path, current: &Pat
         "from a newer version".to_owned(),
     ];
     cluster.wait_until("the released binary logs that it is too old", SOON, || {
-        let log = fs::read_to_string(cluster.node("m2").log())?;
+        let log = fs::read_to_string(cluster.node(manager).log())?;
         Ok(reasons.iter().any(|reason| log.contains(reason)))
-    })?;
-    restart(cluster, "m2", current)?;
-    all_ready(cluster)?;
-    cluster.check_agreement(&MANAGERS)
+    })
 }
 
 /// Removes all services and the networks that the backup lacks. After a restore, nodes keep networks that it does not know for ten
@@ -413,7 +431,7 @@ fn check_managers(cluster: &TestCluster, expected: &[&str]) -> Result<()> {
 }
 
 #[test]
-fn a_released_node_runs_tasks_in_a_new_cluster_but_cannot_be_a_manager() -> Result<()> {
+fn a_released_node_runs_tasks_in_a_new_cluster_but_needs_its_level_to_be_a_manager() -> Result<()> {
     let Some(released) = program_before() else { return Ok(()) };
     let current = program()?;
     let cluster = TestCluster::start(1, 2)?;
@@ -429,14 +447,23 @@ fn a_released_node_runs_tasks_in_a_new_cluster_but_cannot_be_a_manager() -> Resu
     cli(&cluster, &current, "service create -q --name app --constraint node.hostname==w1 test:1")?;
     let container = cluster.container("app")?;
 
-    check_too_old(&cluster, "w2", &["swarm", "join", "--token", token("manager")?.trim(), &addr])?;
-    check_too_old(&cluster, "m1", &["node", "promote", "w1"])?;
-    check_managers(&cluster, &["m1"])?;
+    let manager_token = token("manager")?;
+    let join = ["swarm", "join", "--token", manager_token.trim(), addr.as_str()];
+    let mut managers = vec!["m1"];
+    if raises_level()? {
+        check_too_old(&cluster, "w2", &join)?;
+        check_too_old(&cluster, "m1", &["node", "promote", "w1"])?;
+    } else {
+        cluster.shoal_on("w2", &join)?;
+        managers.push("w2");
+    }
+    check_managers(&cluster, &managers)?;
 
     restart(&cluster, "w1", &current)?;
     // The promotion is rejected until the node has reported its new feature level.
     cluster.wait_until("w1 is promoted", SOON, || Ok(cluster.shoal(&["node", "promote", "w1"]).is_ok()))?;
-    check_managers(&cluster, &["m1", "w1"])?;
+    managers.push("w1");
+    check_managers(&cluster, &managers)?;
     let now = cluster.container("app")?;
     ensure!(now.task == container.task && now.pid == container.pid, "{container:?} became {now:?}");
     cluster.finish()
@@ -461,8 +488,9 @@ fn standalone_containers_of_the_released_binary_are_listed_and_controlled() -> R
     }
     let has_local_networks = released_level()? >= 12;
     if has_local_networks {
-        cli(&cluster, &released, "network create --scope local routed")?;
-        cli(&cluster, &released, "run -d --name web --network routed -p 8080:80 test:1 httpd -f -h /etc")?;
+        // Release 0.2 creates a routed network, and later ones a Linux bridge.
+        cli(&cluster, &released, "network create --scope local old")?;
+        cli(&cluster, &released, "run -d --name web --network old -p 8080:80 test:1 httpd -f -h /etc")?;
     }
     // The CLI of 0.1 has no `create`.
     let body = r#"{"Image":"test:1"}"#;
@@ -501,7 +529,7 @@ fn standalone_containers_of_the_released_binary_are_listed_and_controlled() -> R
                     .sh_on("m1", "host", "curl -sm5 --noproxy '*' http://127.0.0.1:8080/passwd")?
                     .contains("root"))
             })?;
-            for network in ["routed", "bridged"] {
+            for network in ["old", "bridged"] {
                 cli(
                     &cluster,
                     &current,

@@ -2,7 +2,7 @@
 
 mod over_ssh;
 
-use super::{cli, level, restart};
+use super::{cli, level, released_level, restart};
 use crate::{
     docker_builds::build_clients,
     encryption::{SECOND_PORT, await_healthy, capture::Capture, public_keys},
@@ -12,7 +12,7 @@ use crate::{
     },
 };
 use anyhow::{Result, ensure};
-use proto::model::cluster::FEATURE_LEVEL;
+use proto::model::cluster::{FEATURE_LEVEL, VOLUMES_LEVEL};
 use std::{collections::BTreeMap, fs, path::Path};
 use tests::{
     cluster::{ANY_DISK, SOON, TestCluster, program, program_before},
@@ -127,7 +127,7 @@ fn a_stack_with_a_split_volume_and_binds_keeps_its_tasks_and_gets_a_warning() ->
     let cluster = TestCluster::start_as(&released, 1, 1, &ANY_DISK)?;
     cluster.load_busybox()?;
     cli(&cluster, &released, "swarm update --dispatcher-heartbeat 30s")?;
-    // The released version needs the project on every node.
+    // Every node has the project, so its paths are bind mounts in all versions.
     let project = cluster.shared_dir("data")?;
     let file = project.join("compose.yaml").display().to_string();
     fs::write(&file, include_str!("../data.yaml"))?;
@@ -141,7 +141,9 @@ fn a_stack_with_a_split_volume_and_binds_keeps_its_tasks_and_gets_a_warning() ->
     };
     let before = tasks()?;
     let nodes = Vec::from_iter(before.iter().flat_map(|(running, _)| running).map(|(_, node, _)| node));
-    ensure!(matches!(nodes[..], [one, two] if one != two), "the volume is not split: {before:?}");
+    // From 0.3 on, both tasks run on one node, and there must be no warning.
+    let is_split = released_level()? < VOLUMES_LEVEL;
+    ensure!(matches!(nodes[..], [one, two] if (one != two) == is_split), "unexpected placement: {before:?}");
 
     for node in ["w1", "m1"] {
         restart(&cluster, node, &program()?)?;
@@ -156,7 +158,7 @@ fn a_stack_with_a_split_volume_and_binds_keeps_its_tasks_and_gets_a_warning() ->
     let output = cluster.run("m1", &["stack", "deploy", "-c", &file, "data"])?;
     let stderr = String::from_utf8(output.stderr)?;
     let warning = "volume data_uploads has a separate copy on each of the nodes";
-    ensure!(output.status.success() && stderr.contains(warning), "{stderr}");
+    ensure!(output.status.success() && stderr.contains(warning) == is_split, "{stderr}");
     let deployed = tasks()?;
     ensure!(deployed == before, "the deployment changed {before:?} to {deployed:?}");
 
@@ -166,10 +168,12 @@ fn a_stack_with_a_split_volume_and_binds_keeps_its_tasks_and_gets_a_warning() ->
         cluster.shoal(&["service", "update", "-q", "--force", service])?;
         let found =
             cluster.shoal(&["exec", service, "sh", "-c", "echo /uploads/* /state/*; cat /site.conf"])?;
-        ensure!(
-            found == format!("/uploads/{service} /state/data_one /state/data_two\nafter\n"),
-            "{service}: {found}"
-        );
+        let uploads = if is_split {
+            format!("/uploads/{service}")
+        } else {
+            "/uploads/data_one /uploads/data_two".to_owned()
+        };
+        ensure!(found == format!("{uploads} /state/data_one /state/data_two\nafter\n"), "{service}: {found}");
     }
     cluster.shoal(&["stack", "rm", "data"])?;
     cluster.finish()

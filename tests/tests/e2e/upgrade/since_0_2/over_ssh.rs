@@ -1,17 +1,28 @@
 //! `swarm upgrade` over a real sshd, under load: a broken release, forward, back, forward again, and `--finalize`.
 
-use crate::servers::site::{Machine, Site};
-use anyhow::{Result, ensure};
-use proto::model::cluster::FEATURE_LEVEL;
-use std::{fs, net::SocketAddr};
+use crate::{
+    servers::site::{Machine, Site},
+    upgrade::{raises_level, released_level},
+};
+use anyhow::{Context, Result, ensure};
+use proto::model::cluster::{FEATURE_LEVEL, PATH_MTU_LEVEL};
+use std::{fs, net::SocketAddr, path::Path, process::Command};
 use tests::{
     cluster::{Load, program_before},
     images,
 };
 
-/// The current binary, because the release has no such command.
+/// The current binary, because 0.2 has no such command, and only the new version can finalize.
 const UPGRADE: &str = "cd $SHARED; ./shoal swarm upgrade";
 const NAMES: [&str; 4] = ["m1", "m2", "m3", "w1"];
+/// The version of the broken package, which is higher than that of any release.
+const BROKEN_VERSION: &str = "99.0.0";
+
+/// Returns the version that a binary prints. For release 0.2, that is 0.1.0.
+fn version_of(binary: &Path) -> Result<String> {
+    let line = String::from_utf8(Command::new(binary).arg("--version").output()?.stdout)?;
+    Ok(line.split_whitespace().nth(1).with_context(|| format!("no version in {line:?}"))?.to_owned())
+}
 
 /// Returns the IDs of the application's tasks, and its processes on each server.
 fn application(servers: &[Machine]) -> Result<Vec<String>> {
@@ -54,6 +65,7 @@ fn await_application(site: &Site) -> Result<()> {
 #[test]
 fn swarm_upgrade_stops_at_a_broken_package_and_goes_forward_back_and_forward_under_load() -> Result<()> {
     let Some(released) = program_before() else { return Ok(()) };
+    let old_version = version_of(&released)?;
     let site = Site::start()?;
     let broken = site.dir().join("exits");
     fs::write(
@@ -61,10 +73,10 @@ fn swarm_upgrade_stops_at_a_broken_package_and_goes_forward_back_and_forward_und
         format!("#!/bin/sh\n[ \"$1\" != daemon ] && exec {}/shoal \"$@\"\n", site.dir().display()),
     )?;
     for (name, binary, version) in [
-        ("old", &released, "0.1.0"),
-        ("new", &site.dir().join("shoal"), "0.3.0"),
-        ("broken", &broken, "0.3.1"),
-        ("older", &broken, "0.1.0"),
+        ("old", &released, old_version.as_str()),
+        ("new", &site.dir().join("shoal"), env!("CARGO_PKG_VERSION")),
+        ("broken", &broken, BROKEN_VERSION),
+        ("older", &broken, old_version.as_str()),
     ] {
         site.packages(name, binary, version)?;
     }
@@ -86,14 +98,23 @@ fn swarm_upgrade_stops_at_a_broken_package_and_goes_forward_back_and_forward_und
     upgrade(
         "--packages broken --dry-run",
         0,
-        &["w1: shoal 0.1.0 -> shoal 0.3.1", "m2:", "m3:", "m1:", "nothing was changed"],
+        &[
+            &format!("w1: shoal {old_version} -> shoal {BROKEN_VERSION}"),
+            "m2:",
+            "m3:",
+            "m1:",
+            "nothing was changed",
+        ],
     )?;
     upgrade("--packages broken", 1, &["Backup on", "has stopped", "node w1: cannot start the daemon"])?;
     ensure!(restarts()? == before, "a manager was changed after the first node had failed");
     upgrade(
         "--packages old",
         0,
-        &["w1: shoal 0.3.1 -> shoal 0.1.0", "m1: shoal 0.1.0 is already installed"],
+        &[
+            &format!("w1: shoal {BROKEN_VERSION} -> shoal {old_version}"),
+            &format!("m1: shoal {old_version} is already installed"),
+        ],
     )?;
 
     // If the repair took over a minute, the node was down and its task is being replaced.
@@ -104,8 +125,13 @@ fn swarm_upgrade_stops_at_a_broken_package_and_goes_forward_back_and_forward_und
     let load = Load::start(site.router.network_namespace(), &addrs);
     upgrade("--packages new", 0, &["Node w1", "Node m2", "Node m3", "Node m1", "--finalize"])?;
     ensure!(versions(m1)? == new);
-    m1.expect("shoal status || true", 0, &["the upgrade awaits"])?;
-    m1.expect("shoal swarm update --data-path-mtu 1500", 2, &["the cluster has level 12"])?;
+    // `status` detects a hold only by the lower feature level.
+    if raises_level()? {
+        m1.expect("shoal status || true", 0, &["the upgrade awaits"])?;
+    }
+    if released_level()? < PATH_MTU_LEVEL {
+        m1.expect("shoal swarm update --data-path-mtu 1500", 2, &["the cluster has level 12"])?;
+    }
     upgrade("--packages old", 0, &["All nodes run the version of these packages"])?;
     ensure!(versions(m1)? == old);
     upgrade("--finalize", 0, &["no upgrade to finalize"])?;
