@@ -4,7 +4,7 @@ mod history;
 mod incidents;
 mod logs;
 mod quorum;
-mod receivers;
+pub(crate) mod receivers;
 
 use crate::routes::{await_nodes, shoal};
 use anyhow::{Context, Result};

@@ -5,6 +5,7 @@
 //! always be a manager.
 
 mod since_0_2;
+mod since_0_3;
 
 use crate::isolation::{reaches, serve, urls};
 use anyhow::{Context, Result, anyhow, bail, ensure};

@@ -1,6 +1,6 @@
 //! Snapshots, restores and moves of volumes, with real restic. Each new repository costs seconds of CPU, so the tests create few.
 
-mod app;
+pub(crate) mod app;
 pub(crate) mod bucket;
 mod databases;
 mod faults;
@@ -24,7 +24,7 @@ fn spawn(cluster: &TestCluster, node: &str, line: &str) -> Result<Child> {
 }
 
 /// Returns the trimmed standard output of a command that must have succeeded.
-fn succeeded(cluster: &TestCluster, output: Output) -> Result<String> {
+pub(crate) fn succeeded(cluster: &TestCluster, output: Output) -> Result<String> {
     ensure!(output.status.success(), "{output:?}{}", cluster.logs());
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
@@ -43,7 +43,7 @@ fn data_dir(cluster: &TestCluster, node: &str, volume: &str) -> PathBuf {
 }
 
 /// Returns a field of a volume's newest snapshot.
-fn newest(cluster: &TestCluster, volume: &str, field: &str) -> Result<String> {
+pub(crate) fn newest(cluster: &TestCluster, volume: &str, field: &str) -> Result<String> {
     let rows = shoal(cluster, &format!("volume snapshot ls --format {{{{.{field}}}}} {volume}"))?;
     Ok(rows.lines().next().with_context(|| format!("{volume} has no snapshot"))?.to_owned())
 }
