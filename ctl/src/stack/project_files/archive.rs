@@ -105,3 +105,29 @@ fn header(kind: EntryType, mode: u32, size: u64) -> Header {
 fn unreadable(path: &Path) -> impl Fn(io::Error) -> PackError + Copy {
     move |cause| PackError::Read { path: path.to_owned(), cause }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::{PermissionsExt, symlink};
+
+    /// Another digest would replace tasks at the first deployment after an upgrade.
+    #[test]
+    fn archives_have_the_digests_of_release_0_3() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path();
+        fs::create_dir(root.join("sub")).unwrap();
+        fs::write(root.join("sub/file"), "text\n").unwrap();
+        symlink("sub/file", root.join("link")).unwrap();
+        for (name, mode) in [(".", 0o755), ("sub", 0o750), ("sub/file", 0o640)] {
+            fs::set_permissions(root.join(name), fs::Permissions::from_mode(mode)).unwrap();
+        }
+        for (name, digest) in [
+            (".", "sha256:409e83635bad832e5935f42d7ee3e04972f20008b77de47033892ea3fd5b10b7"),
+            ("sub/file", "sha256:8f927c65ad76f08e96b3df50b11a46d53b2bda4ef0515d971d9e0349bb001771"),
+        ] {
+            let archive = pack(Some(root.join(name).as_path()), &Layout::default(), u64::MAX).unwrap();
+            assert_eq!(archive.digest.as_str(), digest, "{name}");
+        }
+    }
+}
