@@ -106,17 +106,28 @@ fn every_relative_link_has_a_target() -> Result<()> {
 }
 
 #[test]
-fn the_readme_is_under_10_kb_and_links_to_every_page() -> Result<()> {
-    let (pages, readme) = (pages()?, root()?.join("README.md"));
-    let size = fs::metadata(&readme)?.len();
-    ensure!(size < 10_000, "README.md has {size} bytes; move details to docs/");
-    let indexes = [readme.clone(), root()?.join("docs/reference/cli.md")];
+fn the_readme_is_under_10_kb_and_links_to_the_index() -> Result<()> {
+    let (readme, index) = (root()?.join("README.md"), root()?.join("docs/README.md"));
+    let markdown = fs::read_to_string(&readme)?;
+    ensure!(markdown.len() < 10_000, "README.md has {} bytes; move details to docs/", markdown.len());
+    let links = parse(&markdown).links;
+    let is_linked = links.iter().any(|link| resolve(&readme, link).0.as_ref() == Some(&index));
+    ensure!(is_linked, "README.md does not link to docs/README.md");
+    Ok(())
+}
+
+#[test]
+fn the_index_links_to_every_page() -> Result<()> {
+    let (pages, index) = (pages()?, root()?.join("docs/README.md"));
+    let exempt = [root()?.join("README.md"), index.clone()];
+    let indexes = [index, root()?.join("docs/reference/cli.md")];
     let linked: BTreeSet<PathBuf> = indexes
         .iter()
         .flat_map(|index| pages[index].links.iter().filter_map(|link| resolve(index, link).0))
         .collect();
-    let missing: Vec<_> = pages.keys().filter(|path| **path != readme && !linked.contains(*path)).collect();
-    ensure!(missing.is_empty(), "README.md does not link to {missing:#?}");
+    let missing: Vec<_> =
+        pages.keys().filter(|path| !exempt.contains(*path) && !linked.contains(*path)).collect();
+    ensure!(missing.is_empty(), "docs/README.md does not link to {missing:#?}");
     Ok(())
 }
 
