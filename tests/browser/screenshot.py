@@ -1,4 +1,4 @@
-"""Writes the README's screenshot: a service of the demo cluster under load, with a canary release."""
+"""Writes the README's screenshot: a service of the demo cluster under load."""
 
 import math
 
@@ -21,15 +21,13 @@ def main():
         await_route("shop.test", "/")
         customer = Tab(browser).page
         customer.goto("https://shop.test/")
-        tab = Tab(browser, viewport={"width": 1280, "height": 840})
+        tab = Tab(browser, viewport={"width": 1280, "height": 880})
         tab.log_in(link)
         tab.open("services/shop_web?range=live")
-        cluster.shoal("service", "update", "--detach", "--update-canary=1", "--force", "shop_web")
         for second in range(45):
             customer.evaluate(SEND_REQUESTS, 8 + second / 5 + 4 * math.sin(second / 3))
-        expect(tab.button("Promote")).to_be_visible()
+        expect(tab.main).to_contain_text("3/3")
         tab.page.screenshot(path=OUTPUT)
-        tab.act("Promote", "shoal service promote shop_web")
     print(OUTPUT)
 
 
