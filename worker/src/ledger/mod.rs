@@ -22,6 +22,7 @@ mod patient_disk;
 mod ports;
 #[cfg(test)]
 mod tests;
+mod upgrade_hold;
 
 pub use own::OwnTask;
 pub use ports::AnsweredPorts;
@@ -198,7 +199,7 @@ impl Ledger {
         Ok(ledger)
     }
 
-    /// Sets the file whose existence keeps the ledger readable by the previous release.
+    /// Sets the file that names a release for which the ledger must stay readable.
     pub fn with_upgrade_hold(self, file: Option<PathBuf>) -> Self {
         Self { upgrade_hold: file.map(Arc::new), ..self }
     }
@@ -206,7 +207,10 @@ impl Ledger {
     /// Whether [`Ledger::require_latest_format`] would fail.
     pub fn is_upgrade_held(&self) -> bool {
         self.format.load(Ordering::Relaxed) < LEDGER_FORMAT
-            && self.upgrade_hold.as_ref().is_some_and(|file| file.try_exists().unwrap_or(true))
+            && self
+                .upgrade_hold
+                .as_ref()
+                .is_some_and(|file| upgrade_hold::allowed_format(file) < LEDGER_FORMAT)
     }
 
     /// Marks the ledger as [`LEDGER_FORMAT`] with the next write, before `feature` is used.

@@ -109,3 +109,21 @@ fn the_latest_format_waits_until_an_upgrade_is_finalized() {
     ledger.require_latest_format("this").unwrap();
     assert_eq!(format(), LEDGER_FORMAT.to_be_bytes());
 }
+
+#[test]
+fn an_upgrade_holds_back_only_a_format_that_its_previous_release_cannot_read() {
+    let hold = tempfile::NamedTempFile::new().unwrap();
+    let disk = Arc::new(storage::disk::MemDisk::new());
+    let ledger = Ledger::open(disk).unwrap().with_upgrade_hold(Some(hold.path().to_owned()));
+    for (contents, is_held) in [
+        ("13\nshoal 0.3.0\n", false),
+        ("13\nshoal 0.10.1 (0123abcd)\n", false),
+        // Release 0.2 reports this version.
+        ("13\nshoal 0.1.0\n", true),
+        ("13\nshoal 0\n", true),
+        ("13\n", true),
+    ] {
+        std::fs::write(hold.path(), contents).unwrap();
+        assert_eq!(ledger.is_upgrade_held(), is_held, "{contents:?}");
+    }
+}
