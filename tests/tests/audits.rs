@@ -5,6 +5,8 @@
 mod build_time;
 #[path = "audits/layers.rs"]
 mod layers;
+#[path = "audits/released.rs"]
+mod released;
 #[path = "audits/wording.rs"]
 mod wording;
 
