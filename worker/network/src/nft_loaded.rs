@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use worker_core::overlay::ElementChange;
+use worker_core::overlay::elements::Elements;
 
 use crate::namespace::Namespace;
 use crate::nft::{Nft, NftError};
@@ -15,6 +16,9 @@ const TRIES: usize = 5;
 
 /// Number of the address family `netdev`; the other one that is used is `inet`.
 const NETDEV: u8 = 5;
+
+/// The prefix of the names that nft gives to the sets and maps inside rules.
+const ANONYMOUS: &str = "__";
 
 /// The tables of one name in one namespace, as they were right after they were loaded.
 #[derive(Debug, Clone)]
@@ -119,6 +123,22 @@ impl Loaded {
         for element in &change.add {
             tables.parts.entry(part_of(element)).or_default().add(&body_of(element));
         }
+    }
+
+    /// Returns the sets that were loaded with fewer or more elements than desired, which [`Self::differences`] cannot detect.
+    /// It only counts them: a kernel that encodes elements differently must not cause endless reloads.
+    pub(crate) fn differences_from(&self, desired: &Elements) -> Vec<String> {
+        let Some(tables) = &self.tables else { return Vec::new() };
+        let mut expected = tables.parts.clone();
+        for (part, content) in &mut expected {
+            if matches!(part, Part::Set(_, name) if !name.starts_with(ANONYMOUS)) {
+                content.entries = 0;
+            }
+        }
+        for element in desired {
+            expected.entry(part_of(element)).or_default().entries += 1;
+        }
+        compare(&self.name, &expected, &tables.parts)
     }
 
     /// Says what is other than it was loaded. Changes of other tables are none, and cost one look each.

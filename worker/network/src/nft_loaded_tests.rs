@@ -175,6 +175,23 @@ async fn a_change_over_netlink_is_the_one_that_the_program_would_make() {
 }
 
 #[tokio::test]
+async fn an_element_that_was_never_loaded_is_a_difference() {
+    let (nft, namespace) = (Nft::new(Path::new("nft")), Namespace::temporary().await.unwrap());
+    let mut desired = elements(2);
+    let script =
+        table_of(&desired, &desired) + "table inet t { chain input { tcp dport { 22, 23 } drop; }; }\n";
+    let whole = || script.clone();
+    let loaded = Loaded::load(&nft, &namespace, "t", None, whole(), whole).await.unwrap().loaded;
+    assert_eq!(loaded.differences_from(&desired), [""; 0]);
+    desired.extend(elements::of_origin(7));
+    let found = loaded.differences_from(&desired);
+    assert!(
+        found.contains(&"the set origins of the nft table inet t lacks 1 of 2 elements".to_owned()),
+        "{found:?}"
+    );
+}
+
+#[tokio::test]
 async fn a_change_that_the_kernel_refuses_changes_nothing() {
     let (nft, namespace) = (Nft::new(Path::new("nft")), Namespace::temporary().await.unwrap());
     let (there, wanted) = (elements(2), elements(3));

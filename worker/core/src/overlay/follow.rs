@@ -5,6 +5,7 @@
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::ptr;
 
 use proto::model::{NetworkPeer, NetworkService, NetworkTable, NodeId, TaskId};
@@ -14,6 +15,7 @@ use super::parts::{Assembly, PartsContext};
 use super::plan::{PlanError, View};
 use super::state::{Container, Desired};
 use super::transport::Transport;
+use crate::network::UplinkAddresses;
 
 /// What a sandbox should hold, and what that was decided from.
 #[derive(Debug, Clone)]
@@ -23,7 +25,9 @@ pub struct Plan {
     containers: BTreeMap<TaskId, Container>,
     /// The MTU of the link below, in bytes.
     underlay_mtu: u32,
+    nat_source: Option<IpAddr>,
     transport: Transport,
+    uplink: Option<UplinkAddresses>,
 }
 
 /// Parts of one view that are not the same in another.
@@ -56,7 +60,9 @@ impl Plan {
             table,
             containers,
             underlay_mtu: view.underlay_mtu,
+            nat_source: view.nat_source,
             transport: view.transport.clone(),
+            uplink: view.uplink,
         })
     }
 
@@ -71,7 +77,16 @@ impl Plan {
         let place = PartsContext::of(view)?;
         let (table, containers, transport) =
             (self.table.clone(), self.containers.clone(), self.transport.clone());
-        let before = View { table: &table, containers: &containers, transport: &transport, ..*view };
+        // Every field is the previous one: a mix of both views describes a state that the kernel never had.
+        let before = View {
+            node: view.node,
+            table: &table,
+            containers: &containers,
+            underlay_mtu: self.underlay_mtu,
+            nat_source: self.nat_source,
+            transport: &transport,
+            uplink: self.uplink,
+        };
         let (Ok(place_before), true) = (PartsContext::of(&before), self.stands_on_the_same(&place, view))
         else {
             return Ok(self.replace_by(Self::of(view)?));
@@ -88,7 +103,7 @@ impl Plan {
             return Ok(self.replace_by(Self::of(view)?));
         }
         (self.table, self.containers) = (view.table.clone(), view.containers.clone());
-        self.transport = view.transport.clone();
+        (self.nat_source, self.transport) = (view.nat_source, view.transport.clone());
         Ok(diff(&from.desired.kernel, Some(&from.desired.rules), &to.desired))
     }
 

@@ -187,7 +187,10 @@ fn mostly_the_same(history: Vec<(Facts, Vec<bool>)>) -> Vec<Facts> {
 /// Does to the elements of a table what nft does, which refuses to take what is not there.
 fn take_elements(elements: &mut Elements, step: &Step, to: &Desired) {
     match step {
-        Step::Load(_) => *elements = to.rules.elements(),
+        Step::Load(script) => {
+            assert_eq!(*script, to.rules.script(), "only a part of the table is loaded");
+            *elements = to.rules.elements();
+        }
         Step::Change(change) => {
             change.remove.iter().for_each(|element| assert!(elements.remove(element), "{element}"));
             change.add.iter().for_each(|element| assert!(elements.insert(element.clone()), "{element}"));
@@ -230,6 +233,8 @@ proptest! {
         history in prop::collection::vec((facts(), prop::collection::vec(prop::bool::weighted(0.7), 7)), 1..8),
         is_one_network in prop::bool::weighted(0.8),
         keyed in prop::collection::vec(prop::option::weighted(0.7, prop::collection::vec(1u8..=4, 2..8)), 8),
+        // The last bytes of the node's address: in the table, and on its link.
+        addresses in prop::collection::vec((100u8..102, 100u8..102), 8),
     ) {
         let mut history = mostly_the_same(history);
         let Facts { ipv6, mtu, ingress, .. } = history[0].clone();
@@ -239,11 +244,12 @@ proptest! {
         let mut table = history[0].table();
         let mut plan: Option<Plan> = None;
         let (mut kernel, mut elements) = (Kernel::default(), Elements::new());
-        for (at, keyed) in history.into_iter().zip(keyed) {
+        for ((at, keyed), (advertised, actual)) in history.into_iter().zip(keyed).zip(addresses) {
             let transport = keyed
                 .map(|keyed| Transport::of(&data_path(EncryptionStage::On, &keyed)))
                 .unwrap_or_default();
             table.apply(at.update(false));
+            table.peers.get_mut(&node(1)).unwrap().data_path = [192, 0, 2, advertised].into();
             let containers = containers(&at.containers);
             let uplink = at.ingress.then(uplink).flatten();
             let view = View {
@@ -251,7 +257,7 @@ proptest! {
                 table: &table,
                 containers: &containers,
                 underlay_mtu: UNDERLAY_MTU,
-                nat_source: None,
+                nat_source: (actual != advertised).then(|| [192, 0, 2, actual].into()),
                 transport: &transport,
                 uplink,
             };

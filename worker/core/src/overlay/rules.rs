@@ -125,7 +125,8 @@ impl Rules {
         self.services.get(&vip).is_some_and(|backends| backends.contains(&backend))
     }
 
-    pub(super) fn elements(&self) -> Elements {
+    /// Returns the elements of all sets and maps.
+    pub fn elements(&self) -> Elements {
         let services =
             self.services.iter().flat_map(|(vip, backends)| elements::of_service(*vip, backends, self.turn));
         let containers =

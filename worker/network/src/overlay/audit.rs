@@ -197,6 +197,8 @@ impl Overlay {
             findings.rules = rules.differences(&sandbox.namespace).await?;
             if is_other {
                 findings.rules.push("its rules do not match the desired state".to_owned());
+            } else if let Some(desired) = desired {
+                findings.rules.extend(rules.differences_from(&desired.rules.elements()));
             }
         }
         if let Some(table) = &mut self.holding.loaded {

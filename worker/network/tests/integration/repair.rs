@@ -49,7 +49,7 @@ const LISTS: [&str; 10] = [
 ];
 
 /// What namespaces hold, without what differs each time a link is made.
-async fn dump(namespaces: &[&Namespace]) -> String {
+pub async fn dump(namespaces: &[&Namespace]) -> String {
     let mut dump = String::new();
     for namespace in namespaces {
         for command in LISTS {

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use worker_network::{Container, Interface, Namespace, Network};
 
-use crate::overlay::cluster::{Cluster, Host, VIP, sockets, table};
+use crate::overlay::cluster::{Cluster, Host, VIP, data_path, node, sockets, table};
 use crate::overlay::mesh::{at, ingress, publish, server};
 use crate::overlay::restart::worker_link;
-use crate::repair::{damage, damage_in_steps, kept, until_same};
+use crate::repair::{damage, damage_in_steps, dump, kept, until_same};
 use crate::sockets::{listen, seen_over_tcp};
 use crate::world::{adopted, ip, run};
 
@@ -255,6 +255,70 @@ async fn what_is_taken_from_the_ingress_networks_host_side_is_back_soon() {
         }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_kind_of_deleted_kernel_object_is_reported_and_repaired() {
+    let cluster = Cluster::new().await;
+    let mut table = ingress();
+    cluster.apply(&table).await;
+    let (client, server) = (cluster.outsider(8).await, server(&cluster, &table, 0, 16).await);
+    publish(&cluster, &mut table, &[&server], &[&server]).await;
+    let tcp = listen(&server.namespace, 80).await;
+    let host = &cluster.hosts[0];
+    let (sandbox, name) = (host.sandbox(&table).await, tables(host));
+    let both = [&host.namespace, &sandbox];
+    let differences = async || {
+        host.network().overlays().inspect(table.info.id).await.unwrap().unwrap().differences.join("; ")
+    };
+    let before = dump(&both).await;
+    for command in [
+        "ip link delete vx0",
+        "ip link delete up0",
+        &format!("ip link delete {}", worker_link(server.task)),
+        "ip address delete 10.0.1.2/32 dev lo",
+        "ip route delete 10.0.1.16/32",
+        "ip route flush table 100",
+        "ip rule delete lookup 100",
+        "ip neighbour delete 10.0.1.3 dev vx0",
+        "bridge fdb delete 02:73:00:00:00:03 dev vx0 self",
+        &format!("nft delete table inet {name}"),
+        &format!("nft delete chain inet {name} marking"),
+        &format!("nft flush chain inet {name} publish"),
+        &format!("nft flush set inet {name} sources4"),
+        &format!("nft delete element inet {name} origins {{ 02:73:00:00:00:03 }}"),
+        &format!("nft flush map netdev {name} returns"),
+    ] {
+        run(&sandbox, command).await;
+        assert_ne!(differences().await, "", "{command} is not reported");
+        kept(host.network(), until_same(command, "", differences)).await;
+        until_same(command, &before, || dump(&both)).await;
+        for entry in [0, 1] {
+            seen_over_tcp(&client, at(entry, false, 8080), &tcp).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn published_ports_work_after_the_address_of_a_node_changes() {
+    let cluster = Cluster::new().await;
+    let mut table = ingress();
+    cluster.apply(&table).await;
+    let (client, server) = (cluster.outsider(8).await, server(&cluster, &table, 0, 16).await);
+    publish(&cluster, &mut table, &[&server], &[&server]).await;
+    let tcp = listen(&server.namespace, 80).await;
+    let (host, address) = (&cluster.hosts[0], data_path(76, false));
+    ip(&host.namespace, "-4 address flush dev lan0").await;
+    ip(&host.namespace, &format!("address add {address}/24 dev lan0")).await;
+    // The node notices the change before the managers do.
+    host.apply(&table).await.unwrap();
+    table.peers.get_mut(&node(0)).unwrap().data_path = address;
+    cluster.apply(&table).await;
+    let inspection = host.network().overlays().inspect(table.info.id).await.unwrap().unwrap();
+    assert_eq!(inspection.differences, [""; 0]);
+    for entry in [76, 1] {
+        seen_over_tcp(&client, at(entry, false, 8080), &tcp).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
