@@ -1,5 +1,5 @@
-//! The loss of a node under load, end to end: only what its own tasks served fails, and only until the managers know;
-//! clients that wait for them are reset, and datagrams find a task that lives.
+//! The loss of a node or of its data path, end to end: only the connections to its own tasks fail, waiting clients are reset, and
+//! datagrams move to another task.
 
 use anyhow::{Context, Result, ensure};
 use std::{
@@ -129,6 +129,23 @@ fn is_whole(places: &[ProbeTarget]) -> Result<bool> {
     Ok(true)
 }
 
+/// Cuts only the data path of the node, so that the managers keep its task as a backend, and then restores it.
+fn cut_data_path(cluster: &TestCluster, places: &[ProbeTarget], lost: &str) -> Result<()> {
+    let [of_lost, of_others] = waiters(places, lost)?;
+    let table =
+        "table inet cut { chain input { type filter hook input priority -400; udp dport 4789 drop; }; }";
+    cluster.sh_on(LOST, "host", &format!("nft '{table}'"))?;
+    for waiter in of_lost {
+        waiter.await_reset(SOON)?;
+    }
+    is_whole(places).context("a new connection went to the unreachable node")?;
+    for mut waiter in of_others {
+        waiter.ask().context("a connection to a reachable task was lost")?;
+    }
+    cluster.sh_on(LOST, "host", "nft delete table inet cut")?;
+    cluster.wait_until("its task is used again", SOON, || waiters(places, lost).map(|_| true))
+}
+
 /// The manager to which a worker has its connection.
 fn manager_of(cluster: &TestCluster, worker: &str) -> Result<Option<String>> {
     let peers = cluster.sh_on(worker, "host", "ss --tcp --numeric --no-header state established")?;
@@ -178,6 +195,7 @@ fn a_node_without_power_costs_its_own_connections_which_are_reset_and_nothing_el
     let lost = all.get(LOST).context("the node has a task")?;
     let places = places(&cluster, 8080, 8080)?;
     cluster.wait_until("every place answers", SOON, || is_whole(&places))?;
+    cut_data_path(&cluster, &places, name(lost))?;
     let echoes: Vec<Echo> =
         all.values().map(|task| Echo::start(task, 53, name(task).to_owned())).collect::<Result<_>>()?;
     let askers = askers(&cluster, &self::places(&cluster, 5353, 53)?, name(lost))?;

@@ -126,9 +126,13 @@ fn cut_off(cluster: &TestCluster, via: &str, node: &str) -> Result<()> {
                 ensure!(answerers(&cluster.node(node).namespace(), to, &own)? == own);
             }
         }
-        // By its name, and from its own network.
-        let task = client.resolve("tasks.web")?;
-        ensure!(task.len() == 2 * cluster.names().len(), "names are known as before: {task:?}");
+        cluster.wait_until("DNS and the VIP lead only to its own task", SOON, || {
+            let vip = SocketAddr::new(client.resolve("web")?.first().context("no VIP")?.parse()?, 8080);
+            Ok(client.resolve("tasks.web")?.len() == 2
+                && answerers(&namespace_of(client.pid), vip, &own)? == own)
+        })?;
+        let last = client.resolve("tasks.old")?;
+        ensure!(!last.is_empty(), "the last backends of a service were removed");
         let address =
             own_web.sh("ip -oneline -4 address show eth1 | awk '{ sub(\"/.*\", \"\", $4); print $4 }'")?;
         Waiter::connect(&namespace_of(client.pid), SocketAddr::new(address.parse()?, 8080))?;

@@ -1,6 +1,6 @@
 //! What the managers told of the networks this node takes part in.
 
-use proto::model::{NetworkId, NetworkTable, NetworkUpdate, NodeId, ServiceId, Task};
+use proto::model::{NetworkId, NetworkService, NetworkTable, NetworkUpdate, NodeId, ServiceId, Task};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -125,6 +125,30 @@ impl Tables {
         rows.extend(services.map(|it| Row::Service(id, it)));
         if rows.len() > before {
             Arc::make_mut(table).apply(update);
+        }
+    }
+
+    /// Copies rows from other tables, and passes each service through `convert`.
+    pub(crate) fn copy_rows(
+        &mut self,
+        from: &Self,
+        rows: &[Row],
+        convert: impl Fn(&NetworkService) -> NetworkService,
+    ) {
+        for &row in rows {
+            let Some(source) = from.get(row.network()) else {
+                self.0.remove(&row.network());
+                continue;
+            };
+            let table = Arc::make_mut(self.0.entry(row.network()).or_insert_with(|| source.clone()));
+            match row {
+                Row::Network(_) => table.info = source.info.clone(),
+                Row::Peer(..) => table.peers = source.peers.clone(),
+                Row::Service(_, id) => match source.services.get(&id) {
+                    Some(service) => table.services.insert_mut(id, convert(service)),
+                    None => _ = table.services.remove_mut(&id),
+                },
+            }
         }
     }
 

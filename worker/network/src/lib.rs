@@ -93,7 +93,7 @@ pub use macvlan::{MacvlanError, Macvlans};
 pub use namespace::{Namespace, NamespaceError};
 pub use network::{Adopted, Network, Opened};
 pub use nft::{Nft, NftError};
-pub use overlay::{Counted, OverlayError, OverlayFault, Overlays, PathCheck, PathCheckError};
+pub use overlay::{Counted, EchoSockets, OverlayError, OverlayFault, Overlays, PathCheck, PathCheckError};
 pub use preflight::{Check, EGRESS_CHECK, NFT_CHECK, Outcome, WIREGUARD_CHECK, is_nft_probe, preflight};
 pub use repairs::{Inspection, Repairs};
 pub use sock_diag::{SocketsError, tcp_sockets};

@@ -2,6 +2,7 @@
 
 pub(crate) mod dns_servers;
 pub(crate) mod endpoints;
+pub(crate) mod failover;
 pub(crate) mod host_dns;
 pub(crate) mod host_ports;
 pub(crate) mod host_routes;

@@ -32,6 +32,7 @@ use worker_core::{
     acknowledgement,
     known::Known,
     network::local::{LocalNetwork, LocalNetworkError, LocalNetworks},
+    overlay::failover::PeerFaults,
     tables::{Row, Tables, TablesUpdate, UnknownNetwork},
 };
 
@@ -117,6 +118,11 @@ impl Networks {
         taken
     }
 
+    /// Sets the peers that this node cannot reach. The kernel, the DNS servers and the proxies follow.
+    pub(crate) fn set_peer_faults(&self, faults: PeerFaults) {
+        self.known.send_modify(|known| known.set_peer_faults(faults));
+    }
+
     /// What is known now and whenever it changes.
     pub(crate) fn known(&self) -> watch::Receiver<Known> {
         self.known.subscribe()
@@ -179,7 +185,7 @@ impl Networks {
 
     /// Whether other tasks of a task's service get connections, or these are held, so that it need not get them.
     pub(crate) fn is_served_besides(&self, task: &Task) -> bool {
-        self.known.borrow().tables().is_served_besides(task)
+        self.known.borrow().assigned().is_served_besides(task)
     }
 
     /// Writes down what the managers tell, soon after they do, until it is stopped; then the rest. While the disk fails
@@ -212,7 +218,7 @@ impl Networks {
             return;
         }
         let (ledger, saved) = (ledger.clone(), rows.clone());
-        if let Err(error) = blocking(move || ledger.keep_networks(saved, known.tables())).await {
+        if let Err(error) = blocking(move || ledger.keep_networks(saved, known.assigned())).await {
             warn!(error = %Chain(&error), "cannot persist network state");
             self.unsaved().extend(rows);
         }

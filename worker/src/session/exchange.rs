@@ -158,7 +158,7 @@ impl Exchange {
                 let (mut networks, payloads, tasks) =
                     convert::assignments(told).map_err(SessionError::Malformed)?;
                 if Instant::now() < self.hold_until {
-                    networks = networks.keeping(self.networks.known().borrow().tables());
+                    networks = networks.keeping(self.networks.known().borrow().assigned());
                 }
                 // The agent judges the same, and asks for a new session if something is missing.
                 if self.acknowledgement.is_next(tasks.full, tasks.sequence) {

@@ -5,9 +5,10 @@ use crate::{
     config::{BuiltinConnections, CacheReclaimer},
     executor::Node,
     load::Monitor,
-    network::{ipv6_clients, kernel::NodeKernel},
+    network::{failover, ipv6_clients, kernel::NodeKernel},
 };
 use futures::future::BoxFuture;
+use proto::model::NodeId;
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -45,7 +46,8 @@ pub(super) fn spawn(
 }
 
 /// Spawns the tasks that run only in a cluster.
-pub(super) fn spawn_in_cluster(tasks: &mut TaskGroup, monitor: &Arc<Monitor>) {
+pub(super) fn spawn_in_cluster(tasks: &mut TaskGroup, id: NodeId, node: &Arc<Node>, monitor: &Arc<Monitor>) {
+    tasks.spawn(node.clone(), move |node| detect_peer_failures(id, node));
     tasks.spawn_graceful(monitor.clone(), Monitor::record);
     tasks.spawn(monitor.clone(), |monitor| async move { monitor.probe().await });
 }
@@ -76,6 +78,10 @@ async fn apply_networks(node: Arc<Node>, stop: CancellationToken) {
 
 async fn persist_networks(node: Arc<Node>, stop: CancellationToken) {
     node.networks.keep(&node.ledger, &stop).await;
+}
+
+async fn detect_peer_failures(id: NodeId, node: Arc<Node>) {
+    failover::run(id, &node.network, &node.networks).await;
 }
 
 async fn serve_dns(node: Arc<Node>) {

@@ -23,7 +23,7 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use handle::{CHANNEL_CAPACITY, Channels};
-use proto::model::Task;
+use proto::model::{NodeId, Task};
 use std::sync::Arc;
 use task_group::TaskGroup;
 use tokio::sync::mpsc;
@@ -35,6 +35,7 @@ use worker_runtime::Running;
 
 /// A worker that has recovered its state and is ready to run.
 pub struct Worker {
+    id: NodeId,
     config: WorkerConfig,
     facilities: Facilities,
     agent: Agent,
@@ -88,7 +89,7 @@ impl Worker {
         if is_standalone {
             stop = background::leave_cluster_networks(&mut tasks, handle, stop);
         } else {
-            background::spawn_in_cluster(&mut tasks, &self.monitor);
+            background::spawn_in_cluster(&mut tasks, self.id, node, &self.monitor);
         }
 
         let driver = Driver {

@@ -81,6 +81,7 @@ pub(super) async fn take_over(
         Handle::new(&config, node_id, node, monitor.clone(), data_path, closer, is_standalone);
     handle.board.show(&agent);
     Ok(Worker {
+        id: node_id,
         config,
         facilities,
         agent,

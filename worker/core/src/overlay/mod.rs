@@ -28,7 +28,8 @@
 //! | [`gate`], [`inside`] | the rules that go with it on the host and in containers |
 //! | [`hold`] | which connections are held until a task serves, and by what rules |
 //! | [`transport`], [`wireguard`] | the destinations and MTU of VXLAN packets, and the WireGuard device that may carry them |
-//! | [`probes`] | which peers are probed, and when one is unreachable |
+//! | [`probes`] | which paths are reported as broken or too small |
+//! | [`failure_detector`], [`failover`] | which peers do not reply, and which backends are used instead of theirs |
 //! | [`names`], [`mac`] | names in the kernel, hardware addresses |
 
 pub mod balance;
@@ -38,6 +39,8 @@ pub mod counters;
 pub mod diff;
 pub mod difference;
 pub mod elements;
+pub mod failover;
+pub mod failure_detector;
 pub mod flows;
 pub mod follow;
 pub mod gate;

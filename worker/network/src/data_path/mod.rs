@@ -106,6 +106,11 @@ impl Network {
         self.data_path.config.send_replace(Arc::new(config));
     }
 
+    /// Returns the data path that was last set.
+    pub fn data_path_config(&self) -> Arc<DataPathConfig> {
+        self.data_path.config()
+    }
+
     /// Runs one round of data path probes.
     pub async fn probe_peers(&self, reachability: &mut Reachability) {
         let config = self.data_path.config();

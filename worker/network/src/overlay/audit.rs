@@ -127,6 +127,7 @@ impl Overlay {
         }
         let refused = |reason: &str| format!("it rejects connections to services without tasks: {reason}");
         differences.extend(self.holding.fault().map(refused));
+        differences.extend(self.echo.error.iter().map(|error| format!("it cannot probe its peers: {error}")));
         Ok(Inspection { differences, repairs: self.journal.repairs() })
     }
 

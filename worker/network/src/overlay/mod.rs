@@ -5,12 +5,13 @@
 //! reads back what the kernel has (`observe`) and starts from there. `perform` carries out one step, `tunnel` makes the
 //! VXLAN device, `transport` moves it into and out of WireGuard, `audit` repairs drift, `mesh` makes what the ingress
 //! network has besides, on the `host_side` too, `proxies` routes edge proxies to tasks, `counting` counts new connections to
-//! services, and `hold` has clients wait that no task serves yet. `probes` and `path_check` test the data path to other nodes.
+//! services, and `hold` has clients wait that no task serves yet. `probes`, `echo` and `path_check` test the data path.
 
 mod answers;
 mod applied;
 mod audit;
 mod counting;
+mod echo;
 mod error;
 mod hold;
 mod host_side;
@@ -28,6 +29,7 @@ mod tunnel;
 
 pub(crate) use audit::lost_namespace;
 pub use counting::Counted;
+pub use echo::EchoSockets;
 pub use error::{OverlayError, OverlayFault};
 pub(crate) use host_side::HostSide;
 pub use overlays::Overlays;

@@ -75,7 +75,8 @@ pub(super) async fn probe(
     Segment { source, targets, sizes }: Segment,
     timeout: Duration,
 ) -> io::Result<BTreeMap<NodeId, Outcome>> {
-    let socket = namespace.run(move || icmp_socket(source)).await.map_err(io::Error::other)??;
+    let socket =
+        namespace.run(move || icmp_socket(SockType::Raw, source)).await.map_err(io::Error::other)??;
     drop(namespace);
     // A raw socket takes the same system calls as a UDP socket.
     let socket = UdpSocket::from_std(std::net::UdpSocket::from(socket))?;
@@ -97,9 +98,10 @@ pub(super) async fn probe(
     Ok(targets.into_iter().map(|(node, address)| (node, sizes.outcome(largest[&address]))).collect())
 }
 
-fn icmp_socket(source: Ipv4Addr) -> io::Result<OwnedFd> {
+/// Opens a non-blocking raw socket or ping socket.
+pub(super) fn icmp_socket(kind: SockType, source: Ipv4Addr) -> io::Result<OwnedFd> {
     let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
-    let socket = socket(AddressFamily::Inet, SockType::Raw, flags, SockProtocol::Icmp)?;
+    let socket = socket(AddressFamily::Inet, kind, flags, SockProtocol::Icmp)?;
     // Not permitted in a user namespace. The default buffers then suffice for fewer peers.
     let _ = setsockopt(&socket, sockopt::RcvBufForce, &BUFFER_BYTES);
     let _ = setsockopt(&socket, sockopt::SndBufForce, &BUFFER_BYTES);

@@ -16,6 +16,7 @@ use crate::namespace::Namespace;
 use crate::netlink_watch::NetlinkChanges;
 use crate::nft::Nft;
 use crate::overlay::applied::{Applied, Work};
+use crate::overlay::echo::Echo;
 use crate::overlay::error::{OverlayError, OverlayFault};
 use crate::overlay::hold::Holding;
 use crate::overlay::host_side::HostSide;
@@ -69,6 +70,7 @@ pub(crate) struct Overlay {
     /// The transport that was last applied in full.
     pub(crate) transport: Option<Transport>,
     pub(crate) journal: Journal,
+    pub(crate) echo: Echo,
     /// What is counted of connections; `None` when it is not known: at the start, and after a failure.
     pub(crate) counters: Option<Counters>,
     /// Whether it was removed: who waited for it must look for it anew.
@@ -89,6 +91,7 @@ impl Overlay {
             below: None,
             transport: None,
             journal: Journal::default(),
+            echo: Echo::default(),
             counters: None,
             retired: false,
         }
@@ -264,7 +267,7 @@ impl Overlay {
             }
         }
         self.containers.clear();
-        self.sandbox = None;
+        (self.sandbox, self.echo) = (None, Echo::default());
         if Namespace::remove(&ground.config.netns_of_network(network))
             .map_err(OverlayError::failed("remove", network))?
         {
