@@ -15,6 +15,8 @@
 //! `PORT` is a number as the service publishes it or as it is in the container, or the registered name of one:
 //! `_8080._tcp.web`, `_http._tcp.web`. Targets are names of slots, so that an answer with many stays small.
 //!
+//! If a service of the requester's own stack has a name, other services with that name are ignored.
+//!
 //! A task that is not ready can get its own address for the names of its service: see [`Requester`].
 //!
 //! Everything else is forwarded, also an unknown `NAME.NETWORK`: a network may have the name of an outside domain. Only

@@ -6,7 +6,7 @@ use super::answer::{DnsResponse, Record, rotated};
 use super::question::{Kind, Question};
 use super::requester::Requester;
 use super::reverse;
-use super::service::Owner;
+use super::service::Scope;
 use super::zone::{Zone, ZoneLookup};
 use crate::network::EndpointLink;
 
@@ -84,7 +84,7 @@ impl Names {
     fn find_requester(&self, zone: &Zone, labels: &[&str]) -> Option<u32> {
         let (requester, name) = (self.requester.as_ref()?, labels.join("."));
         let is_probing = requester.probes(&name);
-        let find = |name: &str| zone.find_unready(name, requester.task, is_probing);
+        let find = |name: &str| zone.find_unready(name, requester, is_probing);
         find(&name).or_else(|| find(&without_network(zone, labels)?.join(".")))
     }
 
@@ -102,22 +102,30 @@ impl Names {
         })
     }
 
-    /// Finds the owner of a name. Services and their tasks in all networks come before standalone containers, which must
-    /// not receive traffic that is meant for a service.
+    /// Finds the owner of a name. Across all networks, the requester's own stack comes first, then other services, and then
+    /// standalone containers, which must not receive traffic that is meant for a service.
     fn find(&self, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
+        let stack = self.requester.as_ref().and_then(Requester::stack);
+        let services: &[Scope<'_>] = match stack {
+            Some(stack) => &[stack, Scope::Services],
+            None => &[Scope::Services],
+        };
+        let by_name = |scopes: &[Scope<'_>]| scopes.iter().find_map(|of| self.find_of(*of, labels));
         // A network whose table is missing may have a service of this name. Local networks do not wait for it.
         if self.is_partial {
-            let local = || self.find_of(Owner::Container, labels).filter(|(zone, _)| zone.is_local);
-            return self.find_of(Owner::Service, labels).or_else(local);
+            let local = || self.find_of(Scope::Containers, labels).filter(|(zone, _)| zone.is_local);
+            return by_name(services).or_else(local);
         }
-        [Owner::Service, Owner::Container].into_iter().find_map(|of| match self.find_of(of, labels) {
-            missing @ (None | Some((_, ZoneLookup::Nobody))) => self.find_hostname(of, labels).or(missing),
+        [services, &[Scope::Containers]].into_iter().find_map(|scopes| match by_name(scopes) {
+            missing @ (None | Some((_, ZoneLookup::Nobody))) => {
+                scopes.iter().find_map(|of| self.find_hostname(*of, labels)).or(missing)
+            }
             found => found,
         })
     }
 
     /// Finds the first network that has a host name, given with or without the network's name.
-    fn find_hostname(&self, of: Owner, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
+    fn find_hostname(&self, of: Scope<'_>, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
         let bare = self.zones().find_map(|zone| Some((zone, zone.find_hostname(of, labels)?)));
         bare.or_else(|| {
             self.zones()
@@ -127,7 +135,7 @@ impl Names {
 
     /// The first network that knows a name; else one that says it would be its own. What services and tasks are called
     /// by themselves comes first in all networks, then aliases with dots.
-    fn find_of(&self, of: Owner, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
+    fn find_of(&self, of: Scope<'_>, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
         let short = self.zones().filter_map(|zone| Some((zone, zone.find(of, labels)?)));
         let whole =
             self.zones().filter_map(|zone| Some((zone, zone.find(of, without_network(zone, labels)?)?)));
@@ -160,7 +168,7 @@ impl Names {
 }
 
 /// Looks an alias with dots up, with the network's name behind it or without.
-fn find_dotted(zone: &Zone, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
+fn find_dotted(zone: &Zone, of: Scope<'_>, labels: &[&str]) -> Option<ZoneLookup> {
     zone.find_dotted(of, labels).or_else(|| zone.find_dotted(of, without_network(zone, labels)?))
 }
 

@@ -3,13 +3,16 @@
 //! A probe such as `pg_isready -h db` could otherwise never pass, or would test another replica. A task whose probes do not
 //! have the name still reaches the ready replicas by it, because clustered applications join their peers that way.
 
-use proto::model::{ContainerSpec, ProbeKind, TaskId};
+use super::service::Scope;
+use proto::model::{ContainerSpec, ProbeKind, TaskId, stack::stack_of};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The task that sends a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Requester {
     pub(super) task: TaskId,
+    /// The name of its stack, in lower case.
+    stack: Option<Arc<str>>,
     /// The words of its probe commands, in lower case.
     probe_words: Arc<BTreeSet<String>>,
 }
@@ -25,7 +28,13 @@ impl Requester {
         });
         let is_separator = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '.' | '-' | '_');
         let words = arguments.flat_map(|argument| argument.split(is_separator));
-        Self { task, probe_words: Arc::new(words.map(str::to_ascii_lowercase).collect()) }
+        let stack = stack_of(&container.labels).map(|name| name.to_ascii_lowercase().into());
+        Self { task, stack, probe_words: Arc::new(words.map(str::to_ascii_lowercase).collect()) }
+    }
+
+    /// Returns the scope of its own stack.
+    pub(super) fn stack(&self) -> Option<Scope<'_>> {
+        self.stack.as_deref().map(Scope::Stack)
     }
 
     /// Returns whether one of its probe commands has this lower-case name.

@@ -15,8 +15,8 @@ pub(super) struct Entry {
     pub(super) name: String,
     /// The host names of its tasks.
     pub(super) hostnames: Hostnames,
-    /// What it is.
-    pub(super) owner: Owner,
+    /// Whether it is a standalone container, which a table lists as a service with the container's ID.
+    is_container: bool,
     /// Its name and aliases in lower case; none if only single tasks of it were connected to the network.
     shared_names: Vec<String>,
     /// The endpoints that serve under a name of their own.
@@ -32,13 +32,15 @@ pub(super) struct Entry {
     ports: Vec<(PortProtocol, u16, u16)>,
 }
 
-/// Who has a name.
+/// The entries that a lookup considers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Owner {
-    /// A service of the cluster.
-    Service,
-    /// A container that somebody runs on one node, which is told of as a service with its own id.
-    Container,
+pub(super) enum Scope<'a> {
+    /// The services of the stack with this lower-case name.
+    Stack(&'a str),
+    /// All services.
+    Services,
+    /// Standalone containers.
+    Containers,
 }
 
 impl Entry {
@@ -49,7 +51,7 @@ impl Entry {
             std::iter::once(name.clone()).chain(aliases.filter(|alias| *alias != name)).collect();
         let is_container = service.endpoints.contains_key(&TaskId::from_bits(service.id.bits()));
         let mut entry = Self {
-            owner: if is_container { Owner::Container } else { Owner::Service },
+            is_container,
             shared_names: if is_member(service) { names.clone() } else { Vec::new() },
             names,
             name,
@@ -76,6 +78,19 @@ impl Entry {
             entry.holders.insert(endpoint.number, task);
         }
         entry
+    }
+
+    /// Returns whether it is in a scope. Tables do not name stacks, but a stack's service is `STACK_KEY` with the alias `KEY`.
+    /// The prefix alone would put the services of `shop_staging` in `shop`.
+    pub(super) fn is_in(&self, scope: Scope<'_>) -> bool {
+        match scope {
+            Scope::Stack(stack) => {
+                let key = self.name.strip_prefix(stack).and_then(|rest| rest.strip_prefix('_'));
+                !self.is_container && self.shared_names.iter().any(|name| Some(name.as_str()) == key)
+            }
+            Scope::Services => !self.is_container,
+            Scope::Containers => self.is_container,
+        }
     }
 
     fn add_own_names(&mut self, names: &BTreeSet<Alias>, number: u32) {

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
-use proto::model::{NetworkInfo, NetworkService, NetworkTable, PortProtocol, ServiceId, SlotKey, TaskId};
+use proto::model::{NetworkInfo, NetworkService, NetworkTable, PortProtocol, ServiceId, SlotKey};
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
 use super::answer::Record;
 use super::hostnames::{Endpoints, HostnameIndex, Hostnames};
-use super::service::{Entry, Owner};
+use super::requester::Requester;
+use super::service::{Entry, Scope};
 use super::well_known;
 
 /// The names of one network. A clone costs nothing and does not change any more, so that one zone serves all
@@ -136,13 +137,13 @@ impl Zone {
 
     /// Looks a name up, given as lower-case labels without the network's name; `None` if nobody of this kind has
     /// it in this network.
-    pub(super) fn find(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
+    pub(super) fn find(&self, of: Scope<'_>, labels: &[&str]) -> Option<ZoneLookup> {
         self.find_plain(of, labels).or_else(|| self.find_dotted_service(of, labels))
     }
 
     /// Looks up a service whose name has dots, or one of its slots or tasks. A missing slot is left to the upstream
     /// servers, because such a name can also be an outside domain.
-    fn find_dotted_service(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
+    fn find_dotted_service(&self, of: Scope<'_>, labels: &[&str]) -> Option<ZoneLookup> {
         let service = |labels: &[&str]| {
             let name = (labels.len() > 1).then(|| labels.join("."))?;
             self.owners(of, &name)?.into_iter().find(|entry| entry.name == name)
@@ -164,7 +165,7 @@ impl Zone {
     }
 
     /// Looks up the names of a service or alias without dots.
-    fn find_plain(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
+    fn find_plain(&self, of: Scope<'_>, labels: &[&str]) -> Option<ZoneLookup> {
         match *labels {
             [name] => self.shared(of, name, |entry| entry.balanced(name)),
             ["tasks", name] => self.shared(of, name, |entry| entry.serving_under(name)),
@@ -186,7 +187,7 @@ impl Zone {
 
     /// Looks an alias with dots up, and what is below one, given as lower-case labels without the network's name;
     /// `None` if there is no such alias.
-    pub(super) fn find_dotted(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
+    pub(super) fn find_dotted(&self, of: Scope<'_>, labels: &[&str]) -> Option<ZoneLookup> {
         match *labels {
             [] | [_] => None,
             ["tasks", ref alias @ ..] => {
@@ -210,23 +211,23 @@ impl Zone {
 
     /// Returns the host index of a task that is not ready, if the name is one of its service. Unless the task `is_probing`
     /// the name, ready tasks take precedence.
-    pub(super) fn find_unready(&self, name: &str, task: TaskId, is_probing: bool) -> Option<u32> {
-        let owners = self.owners(Owner::Service, name)?;
-        let own =
-            owners.iter().find_map(|it| it.unready(task).filter(|_| it.serving_under(name).is_some()))?;
+    pub(super) fn find_unready(&self, name: &str, requester: &Requester, is_probing: bool) -> Option<u32> {
+        let in_stack = requester.stack().and_then(|stack| self.owners(stack, name));
+        let owners = in_stack.or_else(|| self.owners(Scope::Services, name))?;
+        let own = owners
+            .iter()
+            .find_map(|it| it.unready(requester.task).filter(|_| it.serving_under(name).is_some()))?;
         let mut ready = owners.iter().filter_map(|entry| entry.serving_under(name)).flatten();
         (is_probing || ready.next().is_none()).then_some(own)
     }
 
     /// Looks up a host name. It resolves to the tasks that serve or, while none does, to all: members of a clustered
     /// application find each other before they are healthy.
-    pub(super) fn find_hostname(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
+    pub(super) fn find_hostname(&self, of: Scope<'_>, labels: &[&str]) -> Option<ZoneLookup> {
         let name = labels.join(".");
         let entries = self.hostnames.get(&name)?.iter().filter_map(|id| self.services.get(id));
-        let found: Vec<&Endpoints> = entries
-            .filter(|entry| entry.owner == of)
-            .filter_map(|entry| entry.hostnames.get(&name))
-            .collect();
+        let found: Vec<&Endpoints> =
+            entries.filter(|entry| entry.is_in(of)).filter_map(|entry| entry.hostnames.get(&name)).collect();
         let serving: Vec<u32> = found.iter().flat_map(|it| &it.serving).copied().collect();
         let all = || found.iter().flat_map(|it| &it.all).copied().collect::<Vec<u32>>();
         let numbers = if serving.is_empty() { all() } else { serving };
@@ -234,9 +235,9 @@ impl Zone {
     }
 
     /// Those that a name is of; `None` if there are none.
-    fn owners(&self, of: Owner, name: &str) -> Option<Vec<&Entry>> {
+    fn owners(&self, of: Scope<'_>, name: &str) -> Option<Vec<&Entry>> {
         let entries = self.owners.get(name)?.iter().filter_map(|id| self.services.get(id)).map(Arc::as_ref);
-        let owners: Vec<&Entry> = entries.filter(|entry| entry.owner == of).collect();
+        let owners: Vec<&Entry> = entries.filter(|entry| entry.is_in(of)).collect();
         (!owners.is_empty()).then_some(owners)
     }
 
@@ -244,7 +245,7 @@ impl Zone {
     /// nothing.
     fn shared(
         &self,
-        of: Owner,
+        of: Scope<'_>,
         name: &str,
         numbers: impl Fn(&Entry) -> Option<Vec<u32>>,
     ) -> Option<ZoneLookup> {
@@ -252,17 +253,17 @@ impl Zone {
         (!found.is_empty()).then(|| ZoneLookup::Numbers(found.concat()))
     }
 
-    fn numbers(&self, of: Owner, name: &str, numbers: impl Fn(&Entry) -> Vec<u32>) -> Option<ZoneLookup> {
+    fn numbers(&self, of: Scope<'_>, name: &str, numbers: impl Fn(&Entry) -> Vec<u32>) -> Option<ZoneLookup> {
         let numbers: Vec<u32> = self.owners(of, name)?.into_iter().flat_map(numbers).collect();
         Some(if numbers.is_empty() { ZoneLookup::Nobody } else { ZoneLookup::Numbers(numbers) })
     }
 
     /// The answer for something that no service has, below a name that one has.
-    fn nobody_at(&self, of: Owner, name: &str) -> Option<ZoneLookup> {
+    fn nobody_at(&self, of: Scope<'_>, name: &str) -> Option<ZoneLookup> {
         self.owners(of, name).map(|_| ZoneLookup::Nobody)
     }
 
-    fn behind(&self, of: Owner, name: &str, protocol: PortProtocol, port: u16) -> Option<ZoneLookup> {
+    fn behind(&self, of: Scope<'_>, name: &str, protocol: PortProtocol, port: u16) -> Option<ZoneLookup> {
         let published: Vec<(&Entry, u16)> = self
             .owners(of, name)?
             .into_iter()

@@ -2,5 +2,6 @@
 
 mod hostnames;
 mod lookup;
+mod stacks;
 mod updates;
 mod world;
