@@ -5,7 +5,7 @@ use std::io;
 
 use proto::error_chain::full_chain;
 use tracing::{info, warn};
-use worker_core::network::Ruleset;
+use worker_core::network::{Ruleset, half_close};
 use worker_core::overlay::Gate;
 use worker_core::overlay::names::network_of_file;
 
@@ -45,7 +45,7 @@ impl Network {
         forwarding::release(&host, &links).await?;
         let nft = Nft::new(&config.nft);
         nft.load(&host, &node.mesh_table(), Gate::removal(&node)).await?;
-        nft.load(&host, &node.table(), Ruleset::removal(&node)).await?;
+        nft.load(&host, &node.table(), Ruleset::removal(&node) + &half_close::removal(&node)).await?;
 
         if let Err(error) = remove_device(config).await {
             // The device goes with its namespace, and the process then exits.

@@ -59,6 +59,6 @@ impl Network {
 /// A connection as its container has it; `None` for what is no connection, such as a ping.
 fn inbound(tracked: &Tracked) -> Option<Inbound> {
     let protocol = tracked.flow.protocol?;
-    let is_over = protocol == Protocol::Tcp && !tracked.is_open;
+    let is_over = protocol == Protocol::Tcp && (!tracked.is_open || tracked.is_abandoned);
     Some(Inbound { protocol, client: tracked.client, server: tracked.flow.answerer, is_over })
 }

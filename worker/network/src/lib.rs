@@ -9,7 +9,7 @@
 //! # Layout
 //!
 //! - [`Network`]: `network` (attach, detach), `publish`, `relay`, `open` (make or take over), `rewire`, `node_access`, `destroy`
-//! - its parts: `sandbox`, `uplink`, `container`, `forwarding`
+//! - its parts: `sandbox`, `uplink`, `container`, `forwarding`, `half_close`
 //! - [`overlay`]: networks that span nodes, one sandbox each; that of the ingress network has an uplink too
 //! - `data_path`: the port of VXLAN, and the WireGuard device that carries it in an encrypted cluster
 //! - `bridge`: the Linux bridges of local networks
@@ -41,6 +41,7 @@ mod dump;
 mod error;
 mod faults;
 mod forwarding;
+mod half_close;
 mod held;
 mod inbound;
 mod kept_table;

@@ -93,6 +93,8 @@ pub(crate) struct NodeTables {
     pub(crate) mtu: u32,
     pub(crate) sandbox: Loaded,
     pub(crate) host: Loaded,
+    /// The host's conntrack timeouts, if the kernel supports them.
+    pub(crate) timeouts: Option<Loaded>,
 }
 
 impl Network {

@@ -18,6 +18,7 @@ use crate::container;
 use crate::data_path::{DataPathState, Underlay};
 use crate::error::NetworkError;
 use crate::forwarding;
+use crate::half_close;
 use crate::held::HeldNamespaces;
 use crate::links::Links;
 use crate::macvlan::Macvlans;
@@ -92,7 +93,7 @@ impl Network {
         };
         let node = rules.node.clone();
         let forwards: Vec<_> = ledger.forwards().into_iter().cloned().collect();
-        let tables = load_tables(&nft, rules, uplink.mtu, &forwards, (&sandbox, &host)).await?;
+        let tables = load_tables(&nft, rules, uplink.mtu, &forwards, (&sandbox, &host), None).await?;
 
         for held in kept.iter().filter(|held| !held.attachment.addresses.is_empty()) {
             let short = TaskShort::of(&held.attachment.task)?;
@@ -197,19 +198,22 @@ fn is_bound_again(held: &Adopted) -> bool {
     bound.is_ok()
 }
 
-/// Replaces both tables; when the kernel refuses, says what it lacks.
+/// Loads the tables of the sandbox and the host. An error names the kernel feature that is missing.
 pub(crate) async fn load_tables(
     nft: &Nft,
     rules: Ruleset,
     mtu: u32,
     forwards: &[Forward],
     (sandbox, host): (&Namespace, &Namespace),
+    timeouts: Option<Loaded>,
 ) -> Result<NodeTables, NetworkError> {
     let table = rules.node.table();
     let forwards: Vec<&Forward> = forwards.iter().collect();
-    let sandbox = load_table(nft, sandbox, &table, || rules.sandbox_table(&forwards)).await?;
+    let in_sandbox = load_table(nft, sandbox, &table, || rules.sandbox_table(&forwards)).await?;
+    half_close::raise_timeouts(sandbox).await?;
+    let timeouts = half_close::load_host_table(nft, host, &rules.node, timeouts).await?;
     let host = load_table(nft, host, &table, || rules.host_table(&forwards)).await?;
-    Ok(NodeTables { rules, mtu, sandbox, host })
+    Ok(NodeTables { rules, mtu, sandbox: in_sandbox, host, timeouts })
 }
 
 pub(crate) async fn load_table(

@@ -81,6 +81,11 @@ impl Network {
         let mut tables = self.tables.lock().await;
         tables.sandbox.catch_up(&before.sandbox, seen.sandbox);
         tables.host.catch_up(&before.host, seen.host);
+        if let (Some(loaded), Some(before), Some(seen)) =
+            (&mut tables.timeouts, &before.timeouts, seen.timeouts)
+        {
+            loaded.catch_up(before, seen);
+        }
         Ok(findings)
     }
 
@@ -105,7 +110,9 @@ impl Network {
             let rules = Ruleset { uplink: uplink.addresses, ..tables.rules.clone() };
             let forwards = self.ledger().forwards().into_iter().cloned().collect::<Vec<_>>();
             let namespaces = (&self.sandbox, &self.host);
-            *tables = load_tables(&self.nft, rules, uplink.mtu, &forwards, namespaces).await?;
+            *tables =
+                load_tables(&self.nft, rules, uplink.mtu, &forwards, namespaces, tables.timeouts.clone())
+                    .await?;
         }
         self.apply_forwarding(tables).await?;
         for attachment in self.attachments().iter().filter(|held| !held.addresses.is_empty()) {
@@ -144,6 +151,9 @@ impl Network {
         told.extend(self.bridge_differences(tables).await?);
         findings.rules = tables.sandbox.differences(&self.sandbox).await?;
         findings.rules.extend(tables.host.differences(&self.host).await?);
+        if let Some(timeouts) = &mut tables.timeouts {
+            findings.rules.extend(timeouts.differences(&self.host).await?);
+        }
         Ok(findings)
     }
 

@@ -5,10 +5,12 @@ use std::net::{IpAddr, SocketAddr};
 use netlink_packet_netfilter::conntrack::{
     self, ConntrackAttribute, IPTuple, ProtoInfo, ProtoInfoTCP, ProtoTuple, Tuple,
 };
-use worker_core::network::{Flow, Protocol};
+use worker_core::network::{Flow, Protocol, half_close};
 
 /// `TCP_CONNTRACK_ESTABLISHED`, `TCP_CONNTRACK_FIN_WAIT` and `TCP_CONNTRACK_CLOSE_WAIT` of the kernel's `nf_conntrack_tcp.h`.
 const OPEN: [u8; 3] = [3, 4, 5];
+/// The last two of these.
+const HALF_CLOSED: [u8; 2] = [4, 5];
 
 /// A connection, with both names of its client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,6 +22,8 @@ pub(crate) struct Tracked {
     pub(crate) seen: SocketAddr,
     /// Whether its client may be waiting for data: it is established, and not closed by both sides.
     pub(crate) is_open: bool,
+    /// Whether it is half-closed and has been silent for long.
+    pub(crate) is_abandoned: bool,
 }
 
 /// The two directions of a connection.
@@ -28,17 +32,21 @@ pub(crate) struct Connection {
     pub(crate) reply: Vec<Tuple>,
     /// How far it has come, if it is one of TCP.
     state: Option<u8>,
+    /// The time until the entry expires.
+    remaining_seconds: Option<u32>,
 }
 
 impl Connection {
     /// Reads a connection that was listed.
     pub(crate) fn of(attributes: Vec<ConntrackAttribute>) -> Self {
-        let mut connection = Self { original: Vec::new(), reply: Vec::new(), state: None };
+        let mut connection =
+            Self { original: Vec::new(), reply: Vec::new(), state: None, remaining_seconds: None };
         for attribute in attributes {
             match attribute {
                 ConntrackAttribute::CtaTupleOrig(tuples) => connection.original = tuples,
                 ConntrackAttribute::CtaTupleReply(tuples) => connection.reply = tuples,
                 ConntrackAttribute::CtaProtoInfo(parts) => connection.state = parts.iter().find_map(state),
+                ConntrackAttribute::CtaTimeout(seconds) => connection.remaining_seconds = Some(seconds),
                 _ => {}
             }
         }
@@ -60,6 +68,8 @@ impl Connection {
             client: source(&self.original)?,
             seen: destination(&self.reply)?,
             is_open: self.state.is_some_and(|state| OPEN.contains(&state)),
+            is_abandoned: self.state.is_some_and(|state| HALF_CLOSED.contains(&state))
+                && self.remaining_seconds.is_some_and(half_close::is_abandoned),
         })
     }
 }

@@ -21,6 +21,7 @@
 //! | [`port_dnat`] | how the host hands published ports to a sandbox |
 //! | `reply_route` | how replies from published ports are routed |
 //! | [`flow`] | which connections are to be forgotten as ports change |
+//! | [`half_close`] | how long conntrack keeps half-closed connections |
 //! | [`wiring`] | which links, addresses and routes are missing |
 //! | `isolation` | which rules keep containers from what is not theirs |
 //! | [`node_access`] | which of the node's addresses and ports containers can connect to |
@@ -37,6 +38,7 @@ pub mod endpoint;
 pub mod flow;
 pub mod forwarding;
 pub mod guard;
+pub mod half_close;
 mod isolation;
 pub mod lease;
 pub mod ledger;

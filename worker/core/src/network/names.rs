@@ -85,6 +85,11 @@ impl NodeShort {
         format!("shoal-{}-mesh", self.0)
     }
 
+    /// Returns the name of the host's nft table for conntrack timeouts.
+    pub fn timeouts_table(&self) -> String {
+        format!("shoal-{}-timeouts", self.0)
+    }
+
     /// Returns the name of the nft table, the same in the host's and in the sandbox's namespace.
     pub fn table(&self) -> String {
         format!("shoal-{}", self.0)

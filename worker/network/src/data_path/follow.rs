@@ -99,7 +99,15 @@ impl Network {
         let rules = Ruleset { vxlan_port, is_encrypted, ..tables.rules.clone() };
         let forwards: Vec<Forward> = self.ledger().forwards().into_iter().cloned().collect();
         let mtu = tables.mtu;
-        *tables = load_tables(&self.nft, rules, mtu, &forwards, (&self.sandbox, &self.host)).await?;
+        *tables = load_tables(
+            &self.nft,
+            rules,
+            mtu,
+            &forwards,
+            (&self.sandbox, &self.host),
+            tables.timeouts.clone(),
+        )
+        .await?;
         info!(port = vxlan_port, encrypted = is_encrypted, "data path changed");
         Ok(())
     }

@@ -8,6 +8,7 @@ use worker_core::network::InterfaceAddress;
 use worker_core::overlay::mesh::ANSWERS_TABLE;
 use worker_core::overlay::{Container, Interface, container_addresses, inside};
 
+use crate::half_close;
 use crate::link_error::LinkError;
 use crate::links::{Link, Links};
 use crate::namespace::Namespace;
@@ -134,6 +135,7 @@ pub(crate) async fn lead_answers_back(
     if !pairs.is_empty() {
         put_rules(&links, addresses.iter().any(|held| held.address.is_ipv6())).await?;
         nft.load(container, inside::TABLE, inside::script(interface, &pairs)).await?;
+        half_close::raise_timeouts(container).await?;
     }
     Ok(())
 }

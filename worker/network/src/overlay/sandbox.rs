@@ -5,6 +5,7 @@ use tracing::{info, warn};
 use worker_core::overlay::names::{TUNNEL, UPLINK};
 use worker_core::overlay::{Kernel, differences};
 
+use crate::half_close;
 use crate::link_error::LinkError;
 use crate::links::Links;
 use crate::marked::MarkedTable;
@@ -56,6 +57,7 @@ impl Sandbox {
         info: &NetworkInfo,
     ) -> Result<Observed, OverlayFault> {
         sysctl::apply(&self.namespace, settings(info.ipv6.is_some())).await?;
+        half_close::raise_timeouts(&self.namespace).await?;
         put_policy(&self.links, ground.host.ipv6, marked(info)).await?;
         let observed = observe(&self.links).await?;
         for name in &observed.strangers {

@@ -5,6 +5,7 @@ mod border;
 mod cluster;
 mod counting;
 mod encryption;
+mod half_close;
 mod holding;
 mod lifetime;
 mod mesh;
