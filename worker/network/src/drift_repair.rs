@@ -52,6 +52,7 @@ impl Network {
                 _ = audit.tick() => {
                     self.renew_watches().await;
                     self.sync_relays().await;
+                    self.repair_redirects().await;
                     self.look_inside(&mut inside_faults).await;
                     self.alarm_all();
                     None

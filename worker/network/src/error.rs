@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use thiserror::Error;
-use worker_core::network::{LedgerError, NameError};
+use worker_core::network::{LedgerError, NameError, PortKey};
 
 use crate::data_path::DataPathError;
 use crate::link_error::LinkError;
@@ -44,6 +44,15 @@ pub enum NetworkError {
     /// A network on a link of the node could not be opened or left.
     #[error(transparent)]
     Macvlan(#[from] MacvlanError),
+    /// A relay in a container cannot listen.
+    #[error("cannot relay container port {port} between IPv4 and IPv6; make the server listen on `::`")]
+    Relay {
+        /// The container's port.
+        port: PortKey,
+        /// The cause.
+        #[source]
+        source: io::Error,
+    },
     /// Rules could not be loaded since the kernel lacks something they need.
     #[error("this kernel does not support the required nftables rules: {missing} is missing; {remedy}")]
     KernelLacks {

@@ -8,7 +8,7 @@
 //!
 //! # Layout
 //!
-//! - [`Network`]: `network` (attach, detach), `publish`, `relay`, `open` (make or take over), `rewire`, `node_access`, `destroy`
+//! - [`Network`]: `network` (attach, detach), `publish`, `redirects`, `relay`, `open` (make or take over), `rewire`, `node_access`, `destroy`
 //! - its parts: `sandbox`, `uplink`, `container`, `forwarding`, `half_close`
 //! - [`overlay`]: networks that span nodes, one sandbox each; that of the ingress network has an uplink too
 //! - `data_path`: the port of VXLAN, and the WireGuard device that carries it in an encrypted cluster
@@ -69,6 +69,7 @@ mod policy;
 mod preflight;
 mod present;
 mod publish;
+mod redirects;
 mod relay;
 mod repairs;
 mod rewire;

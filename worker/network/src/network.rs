@@ -23,6 +23,7 @@ use crate::netlink_watch::{NetlinkChanges, Watch};
 use crate::nft::Nft;
 use crate::nft_loaded::Loaded;
 use crate::overlay::Overlays;
+use crate::redirects::RedirectsByTask;
 use crate::relay::OpenRelay;
 use crate::repairs::Journal;
 use crate::spare::Spare;
@@ -70,6 +71,7 @@ pub struct Network {
     pub(crate) bridge_ids: Mutex<BTreeSet<NetworkId>>,
     /// The relays for IPv6 clients; `None` for one that could not listen.
     pub(crate) relays: tokio::sync::Mutex<BTreeMap<Relay, Option<OpenRelay>>>,
+    pub(crate) redirects: Mutex<RedirectsByTask>,
     /// See [`Network::take_published`].
     pub(crate) published: tokio::sync::watch::Sender<BTreeSet<String>>,
     /// The desired node access setting; `tables` has the one that is loaded.
@@ -197,6 +199,7 @@ impl Network {
         let short = TaskShort::of(task)?;
         let _changing = self.links_change.read().await;
         self.containers.remove(task);
+        self.redirects().remove(task);
         if Namespace::remove(&self.config.netns_of(&short))? {
             info!(task, "container detached");
         }

@@ -131,6 +131,7 @@ impl Network {
             containers,
             bridge_ids: Mutex::new(tables.rules.bridges.keys().copied().collect()),
             relays: Default::default(),
+            redirects: Mutex::default(),
             published: tokio::sync::watch::Sender::new(held),
             spare: Spare::default(),
             ledger: Mutex::new(ledger),

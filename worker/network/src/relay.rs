@@ -1,8 +1,8 @@
-//! Relays IPv6 clients of a published port to a container's IPv4 address, which netfilter cannot do.
+//! Relays clients of a published port to a server of the other address family, which netfilter cannot do.
 
 use std::collections::HashMap;
 use std::io::{self, IoSlice, IoSliceMut};
-use std::net::{Ipv4Addr, SocketAddrV6};
+use std::net::SocketAddrV6;
 use std::os::fd::AsRawFd;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -34,7 +34,7 @@ const UDP_QUEUE: usize = 16;
 const DATAGRAM_BYTES_MAX: usize = 65_535;
 const ERROR_DELAY: Duration = Duration::from_millis(100);
 
-/// A relay that listens. Dropping it closes it soon.
+/// A relay that listens. Dropping it closes it and its connections soon.
 #[derive(Debug)]
 pub(crate) struct OpenRelay {
     stop: CancellationToken,
@@ -44,6 +44,13 @@ pub(crate) struct OpenRelay {
 
 /// A listening socket, with its share of [`LISTENERS`].
 pub(crate) struct Bound(Socket, SemaphorePermit<'static>);
+
+impl Bound {
+    /// Returns the port that it listens on.
+    pub(crate) fn port(&self) -> io::Result<u16> {
+        Ok(self.0.local_addr()?.as_socket().ok_or(io::ErrorKind::InvalidData)?.port())
+    }
+}
 
 impl OpenRelay {
     /// Serves the socket from [`bind`], and connects from `origin`.
@@ -72,7 +79,7 @@ pub(crate) fn bind(relay: Relay) -> io::Result<Bound> {
     let is_tcp = relay.protocol == Protocol::Tcp;
     let socket =
         Socket::new(Domain::IPV6, if is_tcp { Type::STREAM } else { Type::DGRAM }.nonblocking(), None)?;
-    socket.set_only_v6(true)?;
+    socket.set_only_v6(relay.listen.ip().to_ipv4_mapped().is_none())?;
     socket.set_reuse_address(is_tcp)?;
     // As with DNAT, the host may get the address later.
     socket.set_freebind_v6(true)?;
@@ -105,9 +112,10 @@ async fn serve_tcp(listener: TcpListener, relay: Relay, origin: Namespace, stop:
 
 async fn tcp_flow(mut client: TcpStream, relay: Relay, origin: Namespace) -> io::Result<()> {
     let _permit = FLOWS.try_acquire().map_err(io::Error::other)?;
-    let socket = origin.run(TcpSocket::new_v4).await.map_err(io::Error::other)??;
+    let create = if relay.target.is_ipv4() { TcpSocket::new_v4 } else { TcpSocket::new_v6 };
+    let socket = origin.run(create).await.map_err(io::Error::other)??;
     drop(origin);
-    let mut server = socket.connect(relay.target.into()).await?;
+    let mut server = socket.connect(relay.target).await?;
     for stream in [&client, &server] {
         stream.set_nodelay(true)?;
         SockRef::from(stream).set_keepalive(true)?;
@@ -169,11 +177,10 @@ async fn udp_flow(
     origin: Namespace,
 ) -> io::Result<()> {
     let _permit = FLOWS.try_acquire().map_err(io::Error::other)?;
-    let bind = || std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0));
-    let server = origin.run(bind).await.map_err(io::Error::other)??;
-    server.set_nonblocking(true)?;
-    server.connect(relay.target)?;
-    let server = UdpSocket::from_std(server)?;
+    let create = move || Socket::new(Domain::for_address(relay.target), Type::DGRAM.nonblocking(), None);
+    let server = origin.run(create).await.map_err(io::Error::other)??;
+    server.connect(&relay.target.into())?;
+    let server = UdpSocket::from_std(server.into())?;
     let reply = || {
         let mut buffer = [0; DATAGRAM_BYTES_MAX];
         let length = server.try_recv(&mut buffer)?;

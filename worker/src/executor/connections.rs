@@ -1,6 +1,6 @@
 //! What is seen of a container's connections: that it listens, and that the last is answered.
 
-use super::node::Node;
+use super::{node::Node, redirects};
 use crate::network::host_ports::{Listeners, PortError, tcp_tables};
 use proto::{
     backoff::Backoff,
@@ -38,6 +38,7 @@ pub(super) async fn until_listening(node: &Node, task: &Task) {
     if let Err(error) = listening(node, task).await {
         warn!(task = %task.id, error = %Chain(&error), "cannot check whether the container is listening");
     }
+    redirects::update(node, task).await;
 }
 
 /// Waits until no connection that others made to a task's container is in use any more. Nobody is served while a
@@ -115,7 +116,7 @@ async fn in_use(container: &Namespace, proxies: &BTreeSet<IpAddr>) -> Result<usi
 }
 
 /// The network namespace of a task's container, if it has one of its own.
-fn namespace_of(node: &Node, task: &Task) -> Result<Option<Namespace>, PortError> {
+pub(super) fn namespace_of(node: &Node, task: &Task) -> Result<Option<Namespace>, PortError> {
     let attachment = node.network.attachment(&task.id.to_string());
     Ok(attachment.map(|held| Namespace::open(Path::new(&held.netns))).transpose()?)
 }

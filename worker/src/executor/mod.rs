@@ -29,6 +29,7 @@ mod probes;
 mod project_files;
 pub(crate) mod provision;
 mod reconnect;
+mod redirects;
 mod runs;
 pub(crate) mod secret_files;
 mod secret_mounts;

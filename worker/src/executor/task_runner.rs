@@ -8,7 +8,7 @@ use super::{
     prepare::{Preparation, PrepareError, Prepared},
     probes, project_files,
     reconnect::{await_connections, reconnect},
-    secret_mounts,
+    redirects, secret_mounts,
 };
 use crate::network::host_ports;
 use crate::{blocking::blocking, executor::pending_attach::PendingAttach};
@@ -78,7 +78,11 @@ impl TaskRunner {
         let mut overtaking = None;
         let mut oom_kills = 0;
         let mut is_abandoned = false;
+        let mut redirecting = None;
         loop {
+            let running = self.task.as_ref().filter(|_| matches!(self.place, ContainerPhase::Running(_)));
+            redirecting =
+                running.map(|task| redirecting.unwrap_or_else(|| redirects::spawn(&self.node, task)));
             let is_one_off = self.is_one_off();
             let order = match &self.place {
                 _ if overtaking.is_some() => overtaking.take(),
@@ -86,7 +90,7 @@ impl TaskRunner {
                     order = self.orders.recv() => order,
                     // Cancel-safe: it can be waited for again.
                     ended = running.wait() => {
-                        waiting = None;
+                        (waiting, redirecting) = (None, None);
                         self.ended(ended).await;
                         continue;
                     }

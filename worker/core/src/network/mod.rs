@@ -12,6 +12,7 @@
 //! | [`local`] | subnets, addresses and DNS names of user-defined local networks |
 //! | `bridge`, `bridge_rules` | the Linux bridges of local networks, and their isolation |
 //! | `port_paths`, `direct_dnat` | which published ports bypass the sandbox |
+//! | [`redirects`] | how ports and routes reach the addresses that a task's servers bind |
 //! | [`endpoint`] | a container's stored configuration in each network |
 //! | [`uplink`] | which link addresses join the sandbox to the host |
 //! | [`lease`] | which host number a task gets |
@@ -49,6 +50,7 @@ pub mod node_access;
 pub(crate) mod port_dnat;
 mod port_paths;
 pub mod ports;
+pub mod redirects;
 pub mod refusal;
 mod reply_route;
 pub mod ruleset;

@@ -7,7 +7,7 @@
 //! | A relay in the daemon | IPv6 clients of a standalone container that DNAT cannot serve |
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
 
 use ipnet::IpNet;
 use proto::model::HostIp;
@@ -15,16 +15,16 @@ use proto::model::HostIp;
 use super::attachment::Attachment;
 use super::ports::{Forward, HostPort, PortKey, Protocol};
 
-/// A listener on the host that passes IPv6 clients to a container's IPv4 address.
+/// A listener that passes clients to a server of the other address family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Relay {
     /// TCP or UDP.
     pub protocol: Protocol,
-    /// The address on the host.
+    /// The listening address, which is IPv4-mapped for IPv4 clients.
     pub listen: SocketAddrV6,
-    /// The container's address.
-    pub target: SocketAddrV4,
-    /// Whether it connects from the sandbox instead of the host.
+    /// The address that leads to the server.
+    pub target: SocketAddr,
+    /// Whether it connects from a sandbox instead of the host.
     pub via_sandbox: bool,
 }
 
@@ -63,7 +63,7 @@ impl PortPaths {
             }
         }
         let relay = match (relay_address(port), forward.ipv4()) {
-            (Some(listen), Some(SocketAddr::V4(target))) if attachment.has_host_route() => {
+            (Some(listen), Some(target)) if attachment.has_host_route() => {
                 Some(Relay { protocol: port.protocol, listen, target, via_sandbox })
             }
             _ => None,

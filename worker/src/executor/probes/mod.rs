@@ -6,7 +6,7 @@ mod peer;
 #[cfg(test)]
 mod tests;
 
-use super::node::Node;
+use super::{node::Node, redirects};
 use futures::{FutureExt, StreamExt, future::OptionFuture, stream::FuturesUnordered};
 use jiff::Timestamp;
 use peer::Peer;
@@ -75,6 +75,9 @@ pub(super) async fn run(
             Some((role, answer)) = asked.next() => {
                 debug!(task = %task.id, role = role.as_str(), ?answer, "probed");
                 if let Some(found) = health.answered(role, answer, begun.elapsed()) {
+                    if found.ready {
+                        redirects::update(&subject.node, &task).await;
+                    }
                     // Nobody listens only when the daemon is ending.
                     let _ = outcomes.send((task.id, Outcome::Probed(found))).await;
                 }

@@ -1,6 +1,7 @@
 //! Reaching a container's ports from inside its network, where nothing is in between.
 
 use super::super::node::Node;
+use crate::network::host_ports::Listeners;
 use hyper_util::rt::TokioIo;
 use proto::{error_chain::Chain, model::TaskId};
 use std::{
@@ -13,6 +14,7 @@ use tonic::transport::{Endpoint, Uri};
 use tonic_health::pb::{
     HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
 };
+use worker_core::network::{PortKey, Protocol};
 use worker_network::Namespace;
 
 /// A container as it is reached by network.
@@ -22,6 +24,8 @@ pub(super) struct Peer(Arc<Inner>);
 struct Inner {
     namespace: Result<Namespace, String>,
     addresses: Vec<IpAddr>,
+    /// Whether all listeners in the namespace are the container's.
+    has_own_namespace: bool,
 }
 
 impl Peer {
@@ -38,7 +42,7 @@ impl Peer {
         if addresses.is_empty() {
             addresses = vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
         }
-        Self(Arc::new(Inner { namespace, addresses }))
+        Self(Arc::new(Inner { namespace, addresses, has_own_namespace: attachment.is_some() }))
     }
 
     /// This process, reached on itself.
@@ -46,14 +50,32 @@ impl Peer {
     pub(super) fn on_loopback() -> Self {
         let namespace =
             Namespace::open(std::path::Path::new("/proc/self/ns/net")).map_err(|error| error.to_string());
-        Self(Arc::new(Inner { namespace, addresses: vec![Ipv4Addr::LOCALHOST.into()] }))
+        Self(Arc::new(Inner {
+            namespace,
+            addresses: vec![Ipv4Addr::LOCALHOST.into()],
+            has_own_namespace: false,
+        }))
     }
 
-    /// Connects to a port of it, on the first of its addresses that is listened on.
+    /// Connects to a port at the container's default addresses, or else at the one that its server binds.
     pub(super) async fn connect(&self, port: NonZeroU16) -> Result<TcpStream, String> {
         let namespace = self.0.namespace.as_ref().map_err(Clone::clone)?;
+        let refused = match Self::connect_any(namespace, &self.0.addresses, port).await {
+            Err(refused) if self.0.has_own_namespace => refused,
+            result => return result,
+        };
+        let listeners = Listeners::of(namespace).await.map_err(|error| Chain(&error).to_string())?;
+        let bound: Vec<IpAddr> = listeners.addresses_at(PortKey { protocol: Protocol::Tcp, port }).collect();
+        Self::connect_any(namespace, &bound, port).await.map_err(|_| refused)
+    }
+
+    async fn connect_any(
+        namespace: &Namespace,
+        addresses: &[IpAddr],
+        port: NonZeroU16,
+    ) -> Result<TcpStream, String> {
         let mut refused = String::new();
-        for &address in &self.0.addresses {
+        for &address in addresses {
             let make = move || if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
             let socket = namespace.run(make).await.map_err(|error| Chain(&error).to_string())?;
             let connected = match socket {

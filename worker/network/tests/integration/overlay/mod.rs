@@ -13,6 +13,7 @@ mod mesh_choices;
 mod mesh_sctp;
 mod proxies;
 mod reach;
+mod redirects;
 mod repair;
 mod restart;
 mod wireguard;
