@@ -71,6 +71,8 @@ pub struct Network {
     pub(crate) bridge_ids: Mutex<BTreeSet<NetworkId>>,
     /// The relays for IPv6 clients; `None` for one that could not listen.
     pub(crate) relays: tokio::sync::Mutex<BTreeMap<Relay, Option<OpenRelay>>>,
+    /// The desired relays of ingress ports.
+    pub(crate) ingress_relays: tokio::sync::watch::Receiver<BTreeSet<Relay>>,
     pub(crate) redirects: Mutex<RedirectsByTask>,
     /// See [`Network::take_published`].
     pub(crate) published: tokio::sync::watch::Sender<BTreeSet<String>>,

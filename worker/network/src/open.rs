@@ -103,6 +103,7 @@ impl Network {
         let held = ledger.attachments().map(|held| held.task.clone()).collect();
         let macvlans = Macvlans::open(&config, host_links.clone(), nft.clone(), ipv6).await?;
         let containers = namespaces_of(&kept)?;
+        let ingress_relays = tokio::sync::watch::Sender::new(Default::default());
         let host_side = HostSide {
             namespace: host.clone(),
             links: host_links.clone(),
@@ -112,6 +113,7 @@ impl Network {
             subnets,
             ipv6,
             awaited: Default::default(),
+            ingress_relays: ingress_relays.clone(),
             transport: tokio::sync::watch::Sender::new(transport),
             underlay: Underlay::new(config.underlay()),
         };
@@ -131,6 +133,7 @@ impl Network {
             containers,
             bridge_ids: Mutex::new(tables.rules.bridges.keys().copied().collect()),
             relays: Default::default(),
+            ingress_relays: ingress_relays.subscribe(),
             redirects: Mutex::default(),
             published: tokio::sync::watch::Sender::new(held),
             spare: Spare::default(),

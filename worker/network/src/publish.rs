@@ -72,10 +72,11 @@ impl Network {
         }
     }
 
-    /// Opens and closes relays as the ledger requires. The first new failure is logged, and the next call retries all.
-    pub(crate) async fn sync_relays(&self) {
+    /// Opens and closes relays as the published ports require. The first new failure is logged, and the next call retries all.
+    pub async fn sync_relays(&self) {
         let mut relays = self.relays.lock().await;
         let mut wanted = self.ledger().relays();
+        wanted.extend(self.ingress_relays.borrow().iter().copied());
         let unwanted: Vec<_> =
             relays.extract_if(.., |relay, _| !wanted.contains(relay)).filter_map(|(_, open)| open).collect();
         join_all(unwanted.into_iter().map(OpenRelay::close)).await;

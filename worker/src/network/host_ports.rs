@@ -52,9 +52,7 @@ pub(crate) async fn check_publishable(network: &Network, ports: &[HostPort]) -> 
     let mut relays = network.relay_addresses().await;
     let mut listeners = Listeners::of(network.host()).await?;
     relays.extend(network.relay_addresses().await);
-    for (protocol, found) in &mut listeners.0 {
-        found.retain(|listener| !relays.contains(&(*protocol, listener.address)));
-    }
+    listeners.ignore(|socket| relays.contains(&socket));
     check_all(&listeners, ports)
 }
 
@@ -70,6 +68,13 @@ impl Listeners {
     /// Those that are there now.
     pub(crate) async fn of(host: &Namespace) -> Result<Self, PortError> {
         Ok(Self(host.run(listeners).await??))
+    }
+
+    /// Removes the listeners that match.
+    pub(crate) fn ignore(&mut self, matches: impl Fn((Protocol, SocketAddr)) -> bool) {
+        for (protocol, found) in &mut self.0 {
+            found.retain(|listener| !matches((*protocol, listener.address)));
+        }
     }
 
     /// Refuses a port that one of them has.

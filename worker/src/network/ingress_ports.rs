@@ -10,9 +10,9 @@ use proto::{
     error_chain::Chain,
     model::{NetworkId, NetworkTable, PublishedPort},
 };
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, net::SocketAddr};
 use tracing::{info, warn};
-use worker_core::network::{Opening, PortKey};
+use worker_core::network::{Opening, PortKey, Protocol};
 use worker_network::Namespace;
 
 /// Which of the ports this node answers for, and which it leaves to programs of its own.
@@ -30,12 +30,14 @@ impl IngressPorts {
         Self { ledger, answered: None, is_read: false, left: BTreeSet::new() }
     }
 
-    /// The table without ports that programs of the node listen on; `None` if there are none of them. A port that the
-    /// node answers for already stays, whoever listens there since: nobody but a program of the node would notice.
-    pub(crate) async fn limit(&mut self, host: &Namespace, table: &NetworkTable) -> Option<NetworkTable> {
-        if !table.info.ingress {
-            return None;
-        }
+    /// Returns the ingress table without the ports that host processes listen on; `None` if there are none. A port that the
+    /// node already serves is kept. `relays` are the daemon's own listeners.
+    pub(crate) async fn limit(
+        &mut self,
+        host: &Namespace,
+        table: &NetworkTable,
+        relays: &BTreeSet<(Protocol, SocketAddr)>,
+    ) -> Option<NetworkTable> {
         let ports = table.services.values().flat_map(|service| &service.ports);
         let wanted: BTreeSet<Opening> = ports.filter_map(opening).collect();
         let mut answered = self.answered_in(table.info.id).await;
@@ -43,7 +45,7 @@ impl IngressPorts {
         let asked: BTreeSet<Opening> = wanted.difference(&answered).copied().collect();
         let left = match asked.is_empty() {
             true => BTreeSet::new(),
-            false => self.in_use(host, &asked).await,
+            false => self.in_use(host, &asked, relays).await,
         };
         answered.extend(asked.difference(&left));
         self.keep(Some(AnsweredPorts { network: table.info.id, ports: answered })).await;
@@ -95,14 +97,21 @@ impl IngressPorts {
         }
     }
 
-    async fn in_use(&self, host: &Namespace, ports: &BTreeSet<Opening>) -> BTreeSet<Opening> {
-        let listeners = match Listeners::of(host).await {
+    async fn in_use(
+        &self,
+        host: &Namespace,
+        ports: &BTreeSet<Opening>,
+        relays: &BTreeSet<(Protocol, SocketAddr)>,
+    ) -> BTreeSet<Opening> {
+        let mut listeners = match Listeners::of(host).await {
             Ok(listeners) => listeners,
             Err(error) => {
                 warn!(error = %Chain(&error), "cannot determine which ports are in use on this node");
                 return BTreeSet::new();
             }
         };
+        // A port that changes its mode or host IP still has its previous relay.
+        listeners.ignore(|socket| socket.1.ip().is_loopback() && relays.contains(&socket));
         let mut in_use = BTreeSet::new();
         for port in ports {
             if let Err(error) = listeners.check_free(*port) {
@@ -177,12 +186,12 @@ mod tests {
         let host = Namespace::temporary().await.unwrap();
         let (disk, table) = (MemDisk::new(), table());
         let before = host.run(|| TcpListener::bind("127.0.0.1:8080").unwrap()).await.unwrap();
-        started(&disk).limit(&host, &table).await.unwrap();
+        started(&disk).limit(&host, &table, &[].into()).await.unwrap();
         let _late = host.run(|| TcpListener::bind("127.0.0.1:8081").unwrap()).await.unwrap();
         let mut restarted = started(&disk);
-        assert_eq!(published(&restarted.limit(&host, &table).await.unwrap()), [8081]);
+        assert_eq!(published(&restarted.limit(&host, &table, &[].into()).await.unwrap()), [8081]);
         drop(before);
-        assert_eq!(restarted.limit(&host, &table).await, None);
+        assert_eq!(restarted.limit(&host, &table, &[].into()).await, None);
     }
 
     #[tokio::test]
@@ -190,10 +199,10 @@ mod tests {
         let host = Namespace::temporary().await.unwrap();
         let (disk, table) = (MemDisk::new(), table());
         let mut ports = started(&disk);
-        assert_eq!(ports.limit(&host, &table).await, None);
+        assert_eq!(ports.limit(&host, &table, &[].into()).await, None);
         ports.network_removed(table.info.id).await;
         let _program = host.run(|| TcpListener::bind("127.0.0.1:8080").unwrap()).await.unwrap();
-        assert_eq!(published(&ports.limit(&host, &table).await.unwrap()), [8081]);
+        assert_eq!(published(&ports.limit(&host, &table, &[].into()).await.unwrap()), [8081]);
     }
 
     #[tokio::test]
@@ -201,12 +210,12 @@ mod tests {
         let host = Namespace::temporary().await.unwrap();
         let (mut ports, table) = (started(&MemDisk::new()), table());
         let program = host.run(|| TcpListener::bind("127.0.0.1:8080").unwrap()).await.unwrap();
-        let limited = ports.limit(&host, &table).await.unwrap();
+        let limited = ports.limit(&host, &table, &[].into()).await.unwrap();
         assert_eq!(published(&limited), [8081]);
         drop(program);
-        assert_eq!(ports.limit(&host, &table).await, None);
+        assert_eq!(ports.limit(&host, &table, &[].into()).await, None);
         // Who comes later does not take the port from the cluster.
         let _late = host.run(|| TcpListener::bind("127.0.0.1:8081").unwrap()).await.unwrap();
-        assert_eq!(ports.limit(&host, &table).await, None);
+        assert_eq!(ports.limit(&host, &table, &[].into()).await, None);
     }
 }

@@ -66,8 +66,14 @@ impl Kernel for NodeKernel<'_> {
             self.network.macvlans().apply(&table.info).await?;
             return Ok(Extent::Whole);
         }
-        let limited = self.ports.lock().await.limit(self.network.host(), table).await;
+        if !table.info.ingress {
+            self.network.overlays().apply(table).await?;
+            return Ok(Extent::Whole);
+        }
+        let relays = self.network.relay_addresses().await;
+        let limited = self.ports.lock().await.limit(self.network.host(), table, &relays).await;
         self.network.overlays().apply(limited.as_ref().unwrap_or(table)).await?;
+        self.network.sync_relays().await;
         Ok(if limited.is_some() { Extent::ButPorts } else { Extent::Whole })
     }
 
@@ -79,6 +85,7 @@ impl Kernel for NodeKernel<'_> {
             return Ok(self.network.macvlans().remove(id).await?);
         }
         self.network.overlays().remove(id).await?;
+        self.network.sync_relays().await;
         self.ports.lock().await.network_removed(id).await;
         Ok(())
     }

@@ -73,3 +73,23 @@ fn a_service_of_other_networks_publishes_too_and_keeps_its_names() -> Result<()>
     }
     cluster.finish()
 }
+
+#[test]
+fn a_server_at_its_host_names_address_passes_probes_and_answers_both_families() -> Result<()> {
+    let cluster = TestCluster::shared(1, 1)?;
+    cluster.load_busybox()?;
+    cluster.shoal(&["network", "create", "front"])?;
+    let options = "8080:80 --publish published=8081,target=80,mode=host --network front --stop-grace-period 1s \
+                   --constraint node.hostname==w1 --health-probe tcp=80,interval=200ms,retries=100 test:1 sh -c";
+    let options: Vec<&str> = options.split_whitespace().collect();
+    let serve = "exec httpd -f -h /etc -p $(hostname -i | cut -d' ' -f1):80";
+    cluster.shoal(&[&WEB[..], &options, &[serve]].concat())?;
+    for (name, port) in [("m1", 8080), ("w1", 8081)] {
+        let node = cluster.node(name);
+        for host in [node.addr().to_string(), format!("[{}]", node.addr_v6()), "[::1]".to_owned()] {
+            let command = format!("curl -fsS --noproxy '*' --max-time 5 'http://{host}:{port}/hostname'");
+            cluster.wait_until(&command, SOON, || Ok(!cluster.sh_on(name, "host", &command)?.is_empty()))?;
+        }
+    }
+    cluster.finish()
+}

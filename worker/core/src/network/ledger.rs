@@ -178,7 +178,8 @@ impl Ledger {
     pub fn dual_stack_targets(&self, task: &str) -> BTreeSet<PortKey> {
         let has_ipv6 =
             |held: &&Holding| held.attachment.external_addresses().iter().any(|it| it.address.is_ipv6());
-        let relays = self.holding(task).filter(has_ipv6).into_iter().flat_map(|held| &held.ports.relays);
+        let held = self.holding(task).filter(|held| held.attachment.has_host_route());
+        let relays = held.filter(has_ipv6).into_iter().flat_map(|held| &held.ports.relays);
         relays
             .filter_map(|it| Some(PortKey { protocol: it.protocol, port: it.target.port().try_into().ok()? }))
             .collect()

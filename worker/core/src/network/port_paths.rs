@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | DNAT to the sandbox, which selects the container by port | A container in the node-local network |
 //! | DNAT straight to the container | One in a Linux bridge, and a port number that has several bindings |
-//! | A relay in the daemon | IPv6 clients of a standalone container that DNAT cannot serve |
+//! | A relay in the daemon | Clients of `::1`, and IPv6 clients of a standalone container that DNAT cannot serve |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
@@ -13,7 +13,7 @@ use ipnet::IpNet;
 use proto::model::HostIp;
 
 use super::attachment::Attachment;
-use super::ports::{Forward, HostPort, PortKey, Protocol};
+use super::ports::{Forward, HostPort, Opening, PortKey, Protocol};
 
 /// A listener that passes clients to a server of the other address family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,6 +26,24 @@ pub struct Relay {
     pub target: SocketAddr,
     /// Whether it connects from a sandbox instead of the host.
     pub via_sandbox: bool,
+}
+
+impl Relay {
+    /// Returns the relay for a port's clients at `::1`, whose packets cannot leave the host; `None` if it is not published there.
+    pub fn at_loopback(
+        Opening { key, host_ip }: Opening,
+        target: SocketAddr,
+        via_sandbox: bool,
+    ) -> Option<Self> {
+        let listen = SocketAddrV6::new(Ipv6Addr::LOCALHOST, key.port.get(), 0, 0);
+        let is_published = HostIp::overlap(host_ip, Some(HostIp::IPV6_LOOPBACK));
+        (is_published && key.protocol != Protocol::Sctp).then_some(Self {
+            protocol: key.protocol,
+            listen,
+            target,
+            via_sandbox,
+        })
+    }
 }
 
 /// The paths of a container's ports.
@@ -68,7 +86,8 @@ impl PortPaths {
             }
             _ => None,
         };
-        self.relays.extend(relay);
+        self.relays
+            .extend(relay.or_else(|| Relay::at_loopback(forward.opening(), forward.ipv4()?, via_sandbox)));
         if port.host_ip == Some(HostIp::IPV6_LOOPBACK) {
             return;
         }

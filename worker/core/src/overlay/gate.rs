@@ -4,6 +4,7 @@
 //! published in both ways.
 
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 
 use ipnet::IpNet;
 
@@ -12,7 +13,7 @@ use super::rules::Rules;
 use crate::edge::forwarded::LOOPBACK_ALIAS;
 use crate::network::nft_table::Table;
 use crate::network::port_dnat::PortDnat;
-use crate::network::{NodeShort, Opening, Subnets, UplinkAddresses};
+use crate::network::{NodeShort, Opening, Relay, Subnets, UplinkAddresses};
 
 /// All that the table depends on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,6 +90,17 @@ impl Gate {
         self.ports.difference(&to.ports).for_each(|port| hand_over.take_out(&mut script, port));
         to.ports.difference(&self.ports).for_each(|port| hand_over.put_in(&mut script, port));
         (!script.is_empty()).then_some(script)
+    }
+
+    /// Returns the relays for clients of `::1`. They connect to 127.0.0.1 if the port is published there, so that edge proxies
+    /// see both loopback addresses as the same client.
+    pub fn relays(&self) -> BTreeSet<Relay> {
+        let relay = |port: &Opening| {
+            let address =
+                if port.host_ip.is_none() { Ipv4Addr::LOCALHOST } else { self.uplink.sandbox_ipv4() };
+            Relay::at_loopback(*port, (address, port.key.port.get()).into(), false)
+        };
+        self.ports.iter().filter_map(relay).collect()
     }
 
     /// Renders the removal of the table, also when there is none.

@@ -1,7 +1,9 @@
 //! The host that the networks of a node are made on.
 
+use std::collections::BTreeSet;
+
 use tokio::sync::watch;
-use worker_core::network::{Guard, Subnets};
+use worker_core::network::{Guard, Relay, Subnets};
 use worker_core::overlay::Transport;
 
 use crate::data_path::Underlay;
@@ -28,6 +30,8 @@ pub(crate) struct HostSide {
     pub(crate) ipv6: bool,
     /// Where services are named that clients wait for.
     pub(crate) awaited: Awaited,
+    /// The desired relays of ingress ports.
+    pub(crate) ingress_relays: watch::Sender<BTreeSet<Relay>>,
     /// The desired transport of VXLAN packets.
     pub(crate) transport: watch::Sender<Transport>,
     /// The namespace of the VXLAN socket while traffic is encrypted.

@@ -79,6 +79,9 @@ pub(crate) async fn load_gate(
             let place = &ground.host.namespace;
             let Loading { loaded, undone } =
                 Loaded::load(ground.nft, place, &table, known, script, whole).await?;
+            if ground.host.ipv6 {
+                ground.host.ingress_relays.send_replace(gate.relays());
+            }
             let sought = before
                 .map_or([ConntrackQuery::Any].into(), |before| changed(&before.gate.ports, &gate.ports));
             if !sought.is_empty() {
@@ -116,6 +119,7 @@ pub(crate) async fn remove(ground: Ground<'_>) -> Result<(), OverlayFault> {
     let node = ground.config.node().map_err(boxed)?;
     let host = ground.host;
     ground.nft.load(&host.namespace, &node.mesh_table(), Gate::removal(&node)).await?;
+    host.ingress_relays.send_replace(BTreeSet::new());
     if let Some(link) = host.links.find(&node.mesh_uplink()).await? {
         check_owner(ground.config, &host.namespace, &link).map_err(boxed)?;
         if let Some(uplink) = addresses_of(&host.links, &link).await? {

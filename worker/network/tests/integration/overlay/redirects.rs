@@ -1,6 +1,6 @@
 //! Published ports of servers that bind one address or one family.
 
-use std::net::{IpAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 
 use proto::model::{NetworkTable, ServiceId};
 use worker_core::network::redirects::Exposure;
@@ -113,4 +113,30 @@ async fn a_udp_flow_moves_to_the_relay_of_the_next_daemon() {
         udp.recv(&mut [0]).unwrap();
         harness.cluster.hosts[1].restart().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ports_answer_at_the_ipv6_loopback_while_they_are_published_there() {
+    let mut harness = TestHarness::new(false).await;
+    let (tcp, udp) = harness.bind("0.0.0.0".parse().unwrap()).await;
+    let loopback = |port| SocketAddr::from((Ipv6Addr::LOCALHOST, port));
+    for (host, tcp_port, udp_port) in harness.entries() {
+        let host = &harness.cluster.hosts[host];
+        host.network().sync_relays().await;
+        seen_over_tcp(&host.namespace, loopback(tcp_port), &tcp).await;
+        seen_over_udp(&host.namespace, loopback(udp_port), &udp).await;
+    }
+    let host = &harness.cluster.hosts[0];
+    let mut publish_on = async |host_ip: &str| {
+        harness.ingress.change_services(|service| service.ports[0].host_ip = host_ip.parse().ok());
+        host.apply(&harness.ingress).await.unwrap();
+        host.network().sync_relays().await;
+    };
+    publish_on("::").await;
+    seen_over_tcp(&host.namespace, loopback(8080), &tcp).await;
+    publish_on("0.0.0.0").await;
+    assert_refused(&host.namespace, loopback(8080)).await;
+    host.network().overlays().remove(harness.ingress.info.id).await.unwrap();
+    host.network().sync_relays().await;
+    assert_eq!(host.network().relay_addresses().await, [].into());
 }
