@@ -12,6 +12,7 @@ use crate::sim::{
 };
 use manager_core::{
     networks,
+    queries::failover::is_lost_replica,
     state::{Change, State, Transaction},
 };
 use proto::model::Service;
@@ -31,7 +32,9 @@ pub fn decided(state: &State, decided: &Transaction, clients: &Clients, now: Dur
             continue;
         };
         let was_there = |contact: &Contact| {
-            let is_known = state.task(contact.task).is_some_and(|task| task.is_runnable());
+            let is_known = state
+                .task(contact.task)
+                .is_some_and(|task| task.is_runnable() && !is_lost_replica(state, task));
             let ended = contact.ended.unwrap_or(now);
             is_known && contact.since + HEARD <= now && ended + idle >= now + HEARD
         };

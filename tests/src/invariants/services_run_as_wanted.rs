@@ -34,10 +34,10 @@ fn check_service(state: &State, service: &Service) -> Kept {
             return broken(format!("{} and {} share a slot", named(first), named(second)));
         }
         let is_silent = |task: &Task| task.node.is_some_and(|node| !converged::is_ready(state, node));
+        // A lost task waits for its node if it is global, or while its replacement is pending.
+        let is_kept = |task: &Task| is_silent(task) && (waits || matches!(task.slot, SlotKey::Node(_)));
         let is_settled = |task: &&Task| {
-            matches!(task.status.state, TaskState::Running | TaskState::Pending)
-                // A task of a global service waits for its node.
-                || (service.spec.mode == ServiceMode::Global && is_silent(task))
+            matches!(task.status.state, TaskState::Running | TaskState::Pending) || is_kept(task)
         };
         if let Some(task) = tasks.iter().find(|task| !restless && !is_settled(task)) {
             return broken(format!("{}, is not settled: {}", named(task), task.status.message));
@@ -46,7 +46,7 @@ fn check_service(state: &State, service: &Service) -> Kept {
         if let Some(task) = tasks.iter().filter(|task| !is_silent(task)).find(is_unready) {
             return broken(format!("{}, runs and gets no connections", named(task)));
         }
-        for task in tasks.iter().filter(|task| task.status.state == TaskState::Running) {
+        for task in tasks.iter().filter(|task| task.status.state == TaskState::Running && !is_kept(task)) {
             check_place(state, service, task)?;
         }
     }
@@ -68,12 +68,10 @@ fn check_service(state: &State, service: &Service) -> Kept {
 /// Whether a task that runs may do so where it is. One that has to move waits for those before it.
 fn check_place(state: &State, service: &Service, task: &Task) -> Kept {
     let node = task.node.and_then(|node| state.node(node));
-    let is_global = service.spec.mode == ServiceMode::Global;
-    let Some(node) = node.filter(|node| is_global || node.status.state == NodeState::Ready) else {
+    let Some(node) = node.filter(|node| node.status.state == NodeState::Ready) else {
         return Err(Broken::new(PROMISE, format!("{}, is on a node that is not there", named(task))));
     };
     let unmet = node.spec.availability == Availability::Active
-        && node.status.state == NodeState::Ready
         && placement::first_unmet(node, &task.spec.task.constraints).is_some();
     match unmet && !converged::is_held_up(state, service) {
         true => Err(Broken::new(

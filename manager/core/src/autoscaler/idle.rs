@@ -12,7 +12,7 @@
 //! connection, and so does the time until the first task serves: whoever it is started for waits.
 
 use super::{Usage, readings};
-use crate::state::State;
+use crate::{queries::failover::is_lost_replica, state::State};
 use proto::model::{Service, Task, TaskState, Timestamp};
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -39,7 +39,10 @@ impl Contacts {
         (idle, unasked): (Duration, Duration),
         now: Timestamp,
     ) -> Self {
-        let tasks: Vec<&Arc<Task>> = state.tasks_of(service.id).filter(|task| task.is_runnable()).collect();
+        let tasks: Vec<&Arc<Task>> = state
+            .tasks_of(service.id)
+            .filter(|task| task.is_runnable() && !is_lost_replica(state, task))
+            .collect();
         let running = || tasks.iter().filter(|task| task.status.state == TaskState::Running);
         if !tasks.is_empty() && !running().any(|task| task.status.is_ready()) {
             return Self::NotYet;

@@ -1,7 +1,10 @@
 //! What is known of each task's use, by what its node told last.
 
 use super::{Connections, Reading, Requests};
-use crate::{queries::budget::serves, state::State};
+use crate::{
+    queries::{budget::serves, failover::is_lost_replica},
+    state::State,
+};
 use proto::model::{Service, Task, TaskId, Timestamp};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -65,7 +68,7 @@ pub(super) fn of(
     figure: MetricKind,
     now: Timestamp,
 ) -> Vec<Reading> {
-    let tasks = state.tasks_of(service.id).filter(|task| task.is_runnable());
+    let tasks = state.tasks_of(service.id).filter(|task| task.is_runnable() && !is_lost_replica(state, task));
     let reading = |task: &Task| match heard(usage, task.id, now) {
         _ if !serves(state, task) => Reading::NotYet,
         Some(used) => figure.share(task, used).map_or(Reading::NotYet, Reading::Used),

@@ -17,7 +17,9 @@ use crate::{
         records::backups::{Operation, OperationKind, Phase},
     },
 };
-use proto::model::{IdSource, NodeId, RolloutOrder, Task, Timestamp, container::STOP_GRACE_PERIOD};
+use proto::model::{
+    DesiredState, IdSource, NodeId, RolloutOrder, Task, Timestamp, container::STOP_GRACE_PERIOD,
+};
 use std::{collections::BTreeSet, time::Duration};
 
 /// The limit of a final pass, which reads every changed file.
@@ -72,8 +74,16 @@ pub(crate) fn decide(state: &State, now: Timestamp, liveness: &Liveness, ids: &m
             return decision;
         }
         if is_holding(operation) {
-            let live = held_tasks(state, operation).into_iter().filter(|task| is_live(task));
-            slots.extend(live.map(|task| (task.service, task.slot)));
+            for task in held_tasks(state, operation).into_iter().filter(|task| is_live(task)) {
+                slots.insert((task.service, task.slot));
+                // An operation waits for running jobs, but not for one on a node that is down.
+                if task.spec.mode.is_job() && is_lost(state, task) {
+                    decision.propose(
+                        None,
+                        [Change::SetDesired { task: task.id, desired: DesiredState::Shutdown }],
+                    );
+                }
+            }
         }
     }
     for (id, key) in slots {

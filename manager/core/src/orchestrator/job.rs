@@ -3,8 +3,8 @@
 //! A run begins when the service is created, and anew with each update, or at the times of its schedule ([`crate::cron`]); tasks
 //! of earlier runs are stopped, and the last ones of each slot kept with their output, as those of any service are. A task that
 //! completes stays as the record of that. One that ends otherwise is replaced in its slot after the restart policy's back-off,
-//! where `any` means the same as `on-failure`; one whose node is lost, or has to be left, is replaced at once, which counts as no
-//! failure. A run ends
+//! where `any` means the same as `on-failure`; one that must leave its node, or loses it (see `failover`), is replaced without
+//! counting as a failure. A run ends
 //!
 //! - with success, when every slot has completed;
 //! - as failed, at its deadline, beyond its back-off limit, or when no slot is left that the policy lets go on.
@@ -13,7 +13,7 @@
 //! each node that fits, also on those that join after it has ended with success.
 
 use super::{
-    global, must_leave, new_task,
+    failover, global, must_leave, new_task,
     restart::{Verdict, judge, starts_at},
 };
 use crate::{
@@ -288,6 +288,7 @@ impl Run<'_> {
                     None => Stand::Failed(task),
                 }
             }
+            _ if failover::is_kept(self.state, slot, task) => Stand::Active,
             _ if is_lost(self.state, task) || must_leave(self.state, task) => Stand::Lost(task),
             _ => Stand::Active,
         }

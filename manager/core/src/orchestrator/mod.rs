@@ -8,7 +8,8 @@
 //! of a job    -> job                   makes tasks, and replaces those that ended without completing
 //! empty       -> replicated, global    make a task
 //! surplus     -> replicated, global    have the tasks stopped
-//! ended, lost -> restart               replaces the task, or gives the slot up
+//! lost        -> failover              keeps a started task until its replacement has a node
+//! ended       -> restart               replaces the task, or gives the slot up
 //! out of date -> updater               replaces the task
 //! misplaced   -> enforcer              replaces the task elsewhere
 //! being handed over -> handover        starts the new task, then or before stops the old one
@@ -18,6 +19,7 @@
 //! slot is never seen empty in between.
 
 pub mod enforcer;
+pub(crate) mod failover;
 pub mod global;
 pub mod handover;
 mod host_ports;

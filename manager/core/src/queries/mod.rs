@@ -8,6 +8,7 @@ pub mod contacts;
 pub mod credentials;
 pub mod dependencies;
 pub(crate) mod edge;
+pub mod failover;
 pub mod features;
 pub mod find;
 pub mod ownership;

@@ -19,7 +19,7 @@ use crate::{
     cron,
     liveness::{self, Calm},
     moment::Moment,
-    orchestrator::{enforcer, global, handover, job, replicated, restart, taints},
+    orchestrator::{enforcer, failover, global, handover, job, replicated, restart, taints},
     payloads,
     queries::contacts::Liveness,
     reaper, releases, replacement, routes, scheduler,
@@ -124,6 +124,7 @@ impl Reconciler {
         loops.run("replacement", |state| replacement::decide(state, now, liveness));
         loops.run("taints", |state| taints::decide(state, moment));
         loops.run("edge", |state| routes::decide(state, now, ids));
+        loops.run_on("failover", |state, scope| failover::decide(state, scope, moment, ids));
         loops
             .run_on("updater", |state, scope| updater::decide(state, scope, rollouts, moment, liveness, ids));
         loops.run_on("replicated", |state, scope| replicated::decide(state, scope, tasks_max, now, ids));

@@ -2,7 +2,10 @@
 
 use super::policy::{self, NotAllowed};
 use crate::{
-    queries::find::{self, FindError},
+    queries::{
+        failover::is_lost_replica,
+        find::{self, FindError},
+    },
     state::State,
 };
 use proto::model::{NodeId, Permission, Task, TaskId, TaskState};
@@ -47,7 +50,9 @@ pub struct ContainerLocation {
 pub fn place(state: &State, name: &str, must_run: bool) -> Result<ContainerLocation, ContainerError> {
     let task = match find::service(state, name) {
         Ok(service) => {
-            let running = state.tasks_of(service.id).filter(|task| runs(task) && task.is_runnable());
+            let running = state
+                .tasks_of(service.id)
+                .filter(|task| runs(task) && task.is_runnable() && !is_lost_replica(state, task));
             running
                 .min_by_key(|task| (task.slot, task.created_at))
                 .ok_or_else(|| ContainerError::NoneRuns { service: service.spec.name.to_string() })?

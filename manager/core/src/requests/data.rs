@@ -2,7 +2,7 @@
 
 use super::service::ServiceError;
 use crate::{
-    queries::{backups, budget::as_seen},
+    queries::{backups, budget::as_seen, failover::is_lost_replica},
     state::{
         Change, State, Transaction,
         derived::{
@@ -12,7 +12,7 @@ use crate::{
     },
     volumes::{self, Sharing},
 };
-use proto::model::{Service, Slot, SlotKey};
+use proto::model::{DesiredState, Service, Slot, SlotKey};
 
 /// Lets slots of a service go that have data on a node and no task that runs there: one, or all of them.
 ///
@@ -46,9 +46,11 @@ pub fn leave(state: &State, service: &Service, slot: Option<Slot>) -> Result<Tra
         names.try_for_each(|volume| backups::check_idle(state, &volume))?;
     }
     let left = away.iter().map(|&slot| Change::LeaveData { service: service.id, slot });
+    let lost = away.iter().flat_map(|&key| tasks_of(key)).filter(|task| is_lost_replica(state, task));
+    let stops = lost.map(|task| Change::SetDesired { task: task.id, desired: DesiredState::Shutdown });
     // One may have come to run meanwhile.
     let expect = away.iter().flat_map(|&key| tasks_of(key)).map(|task| as_seen(task));
-    let transaction = Transaction { expect: expect.collect(), changes: left.collect() };
+    let transaction = Transaction { expect: expect.collect(), changes: stops.chain(left).collect() };
     let mut after = state.clone();
     if after.apply(&transaction).is_ok() {
         let changed = Sharing::of(&after);

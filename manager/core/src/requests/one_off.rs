@@ -2,7 +2,10 @@
 //!
 //! The leader does this, because clients see neither registry credentials, nor volume passwords, nor volume bindings.
 
-use crate::state::{State, derived::claims::claims};
+use crate::{
+    queries::failover::is_lost_replica,
+    state::{State, derived::claims::claims},
+};
 use proto::{
     model::{
         ContainerSpec, JobConfig, MountKind, Name, NodeId, Probe, ProbeKind, RestartCondition, Service,
@@ -84,7 +87,9 @@ fn remove_serving_options(task: &mut TaskSpec) {
 /// Returns the slot whose data the job gets, which is the first that runs, and the node with that data.
 fn data_location(state: &State, source: &Service) -> (SlotKey, Option<NodeId>) {
     let spec = &*source.spec;
-    let placed = state.tasks_of(source.id).filter(|task| task.is_runnable() && task.node.is_some());
+    let placed = state
+        .tasks_of(source.id)
+        .filter(|task| task.is_runnable() && task.node.is_some() && !is_lost_replica(state, task));
     let first = placed.min_by_key(|task| (task.status.state != TaskState::Running, task.slot));
     let slot = first.map_or(SlotKey::Replica(u32::from(!spec.mode.is_job())), |task| task.slot);
     let bound = state.homes_of(spec, slot).next().map(|(_, node)| node);

@@ -4,7 +4,7 @@ use super::{
     node_capacity::NodeCapacity,
     rules::{Rule, Rules, Says, Tally},
 };
-use crate::state::State;
+use crate::{queries::failover::reachable_tasks_by_node, state::State};
 use proto::model::{
     Affinity, AffinityTo, NodeId, PlacementStrategy, Service, ServiceId, ServiceSpec, Task, TaskId, TasksOf,
 };
@@ -108,7 +108,7 @@ impl<'a> AffinityPeers<'a> {
         let tasks = RefCell::new(Tally::by(says.within()));
         let rule = Rule { says, is_of_itself, services: services.to_vec(), tasks };
         for &service in services {
-            let mut by_node = self.state.tasks_of_by_node(service);
+            let mut by_node = reachable_tasks_by_node(self.state, service);
             let stopped = self.stopped.iter().filter_map(|id| self.state.task(*id));
             for node in stopped.filter(|task| task.service == service).filter_map(|task| task.node) {
                 by_node.entry(node).and_modify(|tasks| *tasks -= 1);

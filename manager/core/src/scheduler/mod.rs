@@ -46,11 +46,15 @@ mod trial;
 mod waiting;
 
 use crate::{
-    Decision,
-    networks::networks_of,
-    queries::contacts::Liveness,
-    state::{Change, State, invariants::holds::pending_reason},
-    volumes::{self, Location, Sharing},
+    queries::failover,
+    {
+        Decision,
+        liveness::node_as_seen,
+        networks::networks_of,
+        queries::contacts::Liveness,
+        state::{Change, State, invariants::holds::pending_reason},
+        volumes::{self, Location, Sharing},
+    },
 };
 use addresses::Addresses;
 use affinity_peers::AffinityPeers;
@@ -63,7 +67,9 @@ use node_capacity::NodeCapacity;
 use node_set::NodeSet;
 use pools::{Pools, Source};
 use preemption::Preemption;
-use proto::model::{GenericResources, Network, NodeId, Reservations, ServiceId, Task, Timestamp};
+use proto::model::{
+    DesiredState, GenericResources, Network, NodeId, Reservations, ServiceId, Task, Timestamp,
+};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -334,17 +340,31 @@ impl<'a> Placing<'a> {
         if let Some(sharing) = &mut self.sharing {
             sharing.assign(&task.spec, task.slot, room.id);
         }
-        let (addresses, mut leases) = self.addresses.lease(room.id, &task.spec.task, networks);
+        let (addresses, mut changes) = self.addresses.lease(room.id, &task.spec.task, networks);
         let assigned = Change::AssignTask { task: task.id, node: room.id, at: self.now, addresses, generic };
-        if leases.is_empty() {
+        let mut lost_nodes = Vec::new();
+        if failover::is_standby(task) {
+            for old in
+                self.state.tasks_in(task.service, task.slot).filter(|it| it.id != task.id && it.is_runnable())
+            {
+                changes.push(Change::SetDesired { task: old.id, desired: DesiredState::Shutdown });
+                // If the node returns before the commit, its task is kept.
+                lost_nodes.extend(old.node.and_then(|id| self.state.node(id)).map(|node| node_as_seen(node)));
+            }
+        }
+        if changes.is_empty() {
             return self.placed.decision.propose(None, [assigned]);
         }
-        leases.push(assigned);
-        self.placed.decision.propose(None, leases);
+        changes.push(assigned);
+        self.placed.decision.propose(lost_nodes, changes);
     }
 
-    /// Returns whether a volume operation keeps a task pending, and records the reason.
+    /// Returns whether a volume operation or a returned node keeps a task pending, and records the reason.
     fn report_hold(&mut self, task: &Task, node: Option<NodeId>) -> bool {
+        if failover::awaits_report(self.state, task) {
+            self.say(task, "waiting for the previous task's node to report whether it still runs");
+            return true;
+        }
         let Some(reason) = pending_reason(self.state, task, node) else { return false };
         self.say(task, &reason);
         true

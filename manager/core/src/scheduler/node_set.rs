@@ -4,7 +4,10 @@
 //! A service's tasks are counted when its turn comes, so nothing has to be kept of where all others have theirs.
 
 use super::{filter::Need, node_capacity::NodeCapacity};
-use crate::{queries::contacts::Liveness, state::State};
+use crate::{
+    queries::{contacts::Liveness, failover::reachable_tasks_by_node},
+    state::State,
+};
 use proto::model::{GenericResources, NodeId, ServiceId};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -99,7 +102,7 @@ impl<'a> NodeSet<'a> {
             self.all[place].own = 0;
         }
         if has_tasks {
-            for (node, tasks) in state.tasks_of_by_node(service) {
+            for (node, tasks) in reachable_tasks_by_node(state, service) {
                 self.place_of(node).into_iter().for_each(|place| self.count(place, tasks));
             }
         }

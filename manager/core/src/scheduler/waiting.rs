@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     networks::networks_of,
-    queries::contacts::Liveness,
+    queries::{contacts::Liveness, failover::awaits_report},
     scope::PAUSE_MAX,
     state::{
         State,
@@ -164,6 +164,9 @@ impl<'a> News<'a> {
         let [was, priority] = [before, now].map(|state| priority_of(state, task.service));
         let is_less = |lowest| priority.preemption == Preemption::Lower && lowest < priority.value;
         if self.kinds.contains(&kind(task)) || was != priority || self.lowest.is_some_and(is_less) {
+            return true;
+        }
+        if group.iter().any(|task| awaits_report(before, task) != awaits_report(now, task)) {
             return true;
         }
         if claims::claims(&task.spec).next().is_some()

@@ -9,7 +9,7 @@ use crate::{
     queries::placement::{holds, value_of},
     state::{
         State,
-        derived::tasks::{holds_node, is_live},
+        derived::tasks::{holds_node, is_live, is_lost},
     },
 };
 use proto::model::{
@@ -98,8 +98,11 @@ impl<'a> NodeOccupancy<'a> {
     fn rank(&self, task: &Task) -> impl Ord + use<> {
         let taints = self.taints(task).map(|_| WEIGHT_MAX);
         let cost: u32 = self.broken(task).into_iter().flatten().chain(taints).sum();
-        let own_on =
-            |node| on(self.state, node).filter(|it| it.service == task.service && is_live(it)).count();
+        let own_on = |node| {
+            on(self.state, node)
+                .filter(|it| it.service == task.service && is_live(it) && !is_lost(self.state, it))
+                .count()
+        };
         let mut beside: Vec<&Node> = self.state.nodes().map(AsRef::as_ref).collect();
         let branches = task.spec.task.preferences.iter().map(|preference| {
             let value = value_of(self.node, &preference.spread);
@@ -181,6 +184,7 @@ impl<'a> NodeOccupancy<'a> {
     /// The tasks of the cluster that are meant to run and have a node.
     fn live(&self) -> impl Iterator<Item = &'a Task> {
         let all = self.state.tasks().map(AsRef::as_ref).filter(|it: &&Task| is_live(it) && holds_node(it));
+        let all = all.filter(move |it| !is_lost(self.state, it));
         all.filter(move |it| it.node != Some(self.node.id) || !(self.is_gone)(it))
     }
 

@@ -8,7 +8,10 @@
 use crate::{
     moment::Moment,
     orchestrator::{handover::late_at, replace},
-    queries::slots::{SlotTasks, age},
+    queries::{
+        failover::is_standby,
+        slots::{SlotTasks, age},
+    },
     state::{Change, State},
 };
 use proto::model::{
@@ -129,6 +132,7 @@ impl Observer<'_> {
             }
             // Replaced because of its node, not because of itself.
             _ if task.desired > DesiredState::Running => self.follow(slot, tried),
+            _ if !is_standby(task) && slot.live().any(is_standby) => self.follow(slot, tried),
             TaskState::Running => Some(self.watch(task, runs.unwrap_or(self.moment.now))),
             _ => Some(self.wait(task, tried)),
         }

@@ -1,15 +1,18 @@
 //! Which services share a volume or host path, and where their tasks are.
 
 use super::Nodes;
-use crate::state::{
-    State,
-    derived::{
-        claims::{claims, first_slot, is_host_path, mounted_name, replicas},
-        tasks::{holds_node, is_live},
-        volume_binding::is_of_one_slot,
+use crate::{
+    queries::failover::is_lost_replica,
+    state::{
+        State,
+        derived::{
+            claims::{claims, first_slot, is_host_path, mounted_name, replicas},
+            tasks::{holds_node, is_live},
+            volume_binding::is_of_one_slot,
+        },
+        host_ports,
+        records::volumes::{Contents, Status},
     },
-    host_ports,
-    records::volumes::{Contents, Status},
 };
 use proto::model::{AffinityTo, Name, NodeId, ServiceSpec, SlotKey, TasksOf, stack::stack_of};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +41,10 @@ impl<'a> Sharing<'a> {
                     .homes_of(spec, slot)
                     .for_each(|(source, node)| sharing.occupy(source, spec, slot, node));
             }
-            for task in state.tasks_of(service.id).filter(|task| is_live(task) && holds_node(task)) {
+            for task in state
+                .tasks_of(service.id)
+                .filter(|task| is_live(task) && holds_node(task) && !is_lost_replica(state, task))
+            {
                 task.node.into_iter().for_each(|node| sharing.assign(&task.spec, task.slot, node));
             }
         }

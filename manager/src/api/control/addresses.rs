@@ -3,7 +3,10 @@
 
 use manager_core::{
     networks::ports,
-    queries::find::{self, FindError},
+    queries::{
+        failover::is_lost_replica,
+        find::{self, FindError},
+    },
     state::State,
 };
 use proto::{
@@ -72,7 +75,12 @@ pub(super) fn brief_task_view(state: &State, task: &Task) -> wire::Task {
     let run =
         state.service(task.service).filter(|_| is_up_to_date(state, task)).and_then(|it| it.job.as_ref());
     let job_iteration = run.map_or(0, |run| run.iteration);
-    wire::Task { addresses, ports, job_iteration, ..task_in_brief(task) }
+    let mut view = wire::Task { addresses, ports, job_iteration, ..task_in_brief(task) };
+    // Clients take a task whose desired and observed states are both `running` for one that serves.
+    if is_lost_replica(state, task) {
+        view.set_desired(wire::DesiredState::Shutdown);
+    }
+    view
 }
 
 /// Whether a task is made as its service is now, and of a job for its present run.

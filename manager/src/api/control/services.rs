@@ -9,7 +9,7 @@ use crate::{
 use manager_core::{
     authz::{RequestedImage, note_volumes},
     cron,
-    queries::find,
+    queries::{failover::is_lost_replica, find},
     requests::{
         data, job, registry_login,
         service::{self, Control},
@@ -292,7 +292,7 @@ pub(super) fn view(state: &State, service: &Arc<Service>) -> wire::Service {
 fn counted(state: &State, service: &Service, converted: wire::Service) -> wire::Service {
     let (mut running, mut wanted, mut completed) = (0, 0, 0);
     let mut completed_replicas = 0;
-    for task in state.tasks_of(service.id) {
+    for task in state.tasks_of(service.id).filter(|task| !is_lost_replica(state, task)) {
         completed_replicas += u32::from(service.is_completed_by(task));
         let is_of_run = task.task_version == service.task_version;
         completed += u32::from(is_of_run && task.status.state == TaskState::Complete);

@@ -141,7 +141,7 @@ impl Cluster {
 
     /// Returns the node on which the database runs, or why it does not.
     fn runs_on(&self) -> Result<NodeId, String> {
-        let task = self.harness.live(self.db).remove(0);
+        let task = self.harness.live(self.db).into_iter().max_by_key(|task| task.created_at).unwrap();
         task.node
             .filter(|_| task.status.state == TaskState::Running)
             .ok_or_else(|| task.status.message.to_string())

@@ -164,6 +164,19 @@ fn a_task_whose_node_died_offers_the_restore_that_brings_back_all_its_volumes() 
 }
 
 #[test]
+fn a_restore_on_another_node_stops_the_task_that_was_kept_for_its_node() {
+    let mut cluster = Cluster::with(db());
+    cluster.take_snapshot();
+    let old = cluster.harness.live(cluster.db)[0].id;
+    let is_kept = |cluster: &Cluster| cluster.harness.state.task(old).unwrap().is_runnable();
+    cluster.lose(id(1));
+    assert!(is_kept(&cluster));
+    let restore = cluster.start(restore_on("node-2")).unwrap();
+    cluster.complete(restore);
+    assert_eq!((is_kept(&cluster), cluster.runs_on()), (false, Ok(id(2))));
+}
+
+#[test]
 fn a_restore_never_starts_a_task_with_one_of_its_volumes_empty() {
     let mut cluster = Cluster::with(db().volume("shop_wal"));
     cluster.take_snapshot();

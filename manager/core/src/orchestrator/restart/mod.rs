@@ -3,8 +3,7 @@
 //! A task that ended is replaced as its service's restart policy says, after a delay that grows with
 //! each failure in a row (`policy`). The history this rests on, and the decision that a slot gets no
 //! further task, are kept in the service, so that a new leader goes on where the last one was.
-//! A task whose node is gone or down is replaced at once, and that is not counted: it is not the
-//! task's fault.
+//! A lost task that `failover` does not keep is replaced at once, which does not count as a restart.
 //!
 //! Where a task that serves would have to be stopped along with it, such as one that its ended successor was to replace, the
 //! service's disruption budget (`queries::budget`) is asked, and nothing is done until that allows it.
@@ -15,7 +14,7 @@ pub(crate) use policy::ran_for;
 pub use policy::{RAN_WELL, delay_after};
 pub(super) use policy::{Verdict, judge};
 
-use super::{global, must_leave, order_in, replace};
+use super::{failover, global, must_leave, order_in, replace};
 use crate::{
     Decision,
     decision::unchanged,
@@ -106,7 +105,7 @@ fn settle(
     ids: &mut dyn IdSource,
     decision: &mut Decision,
 ) {
-    let over = |task: &&Task| fate(state, task) != Fate::Fine;
+    let over = |task: &&Task| fate(state, task) != Fate::Fine && !failover::is_kept(state, slot, task);
     let stop = |task: &Task| Change::SetDesired { task: task.id, desired: DesiredState::Shutdown };
     // Of two tasks of which one replaces the other, the newer one decides.
     let newest_over = slot.live().filter(over).max_by_key(|task| age(task));

@@ -35,7 +35,7 @@ fn place(harness: &TestHarness, db: ServiceId) -> NodeId {
 }
 
 fn waiting(harness: &TestHarness, db: ServiceId) -> Option<String> {
-    let task = harness.live(db)[0].clone();
+    let task = harness.live(db).into_iter().max_by_key(|task| task.created_at).unwrap();
     (task.status.state == TaskState::Pending).then(|| task.status.message.to_string())
 }
 
@@ -176,11 +176,13 @@ fn an_update_leaves_a_task_alone_whose_node_would_not_take_the_next_one() {
 }
 
 #[test]
-fn a_node_that_comes_back_with_the_old_task_gets_the_new_one_when_that_has_ended() {
+fn a_node_that_comes_back_with_an_outdated_task_gets_the_new_one_when_that_has_ended() {
     let (mut harness, db, home) = harness(service("db").volume("data"));
     let old = harness.live(db)[0].clone();
     lose(&mut harness, home);
     assert!(waiting(&harness, db).unwrap().contains(": down;"));
+    harness.update_image(db, "app:2");
+    harness.pass();
     harness.offline.remove(&home);
     harness.pass();
     let said = waiting(&harness, db).unwrap();

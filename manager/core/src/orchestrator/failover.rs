@@ -1,0 +1,104 @@
+//! Failover: a replica whose node is down is kept until its replacement, the standby, has a node.
+//!
+//! ```text
+//! node down -> standby pending -+-> it gets a node: the same transaction stops the lost task
+//!                               '-> the node returns -+-> the task has failed: the standby replaces it
+//!                                                     '-> otherwise: the standby is withdrawn
+//! ```
+//!
+//! None of this counts as a restart. Until the returned node has had time to report, the scheduler skips the standby.
+
+use super::new_task;
+use crate::{
+    Decision,
+    decision::unchanged,
+    moment::Moment,
+    queries::{
+        budget::as_seen,
+        failover::{REPORT_WAIT, STANDBY_MARK, is_keepable, is_standby},
+        slots::SlotTasks,
+    },
+    scope::Scope,
+    state::{
+        Change, NewTask, State,
+        derived::{
+            services::slot_spec,
+            tasks::{holds_node, is_live, is_lost},
+        },
+    },
+};
+use proto::model::{DesiredState, IdSource, Service, SlotKey, Task, TaskState};
+
+/// Creates and withdraws standbys.
+pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn IdSource) -> Decision {
+    let mut decision = Decision::default();
+    for service in scope.services(state).filter(|service| !service.removing) {
+        for slot in scope.slots(state, service.id).iter().filter(|it| matches!(it.key, SlotKey::Replica(_))) {
+            if let Some(standby) = slot.live().find(|task| is_standby(task)) {
+                decision.turn_to_slot(service.id, slot.key);
+                let changes = resolve(state, service, &slot, standby, moment, &mut decision);
+                decision.propose([as_seen(standby)].into_iter().chain(unchanged(service)), changes);
+            } else if needs_standby(state, service, &slot) {
+                let waits = slot.tasks.iter().any(|task| !is_live(task) && holds_node(task));
+                let desired = if waits { DesiredState::Ready } else { DesiredState::Running };
+                let new = new_task(service, slot.key, desired, moment.now, ids);
+                let standby = NewTask { start_after: Some(STANDBY_MARK), ..new };
+                decision.propose(unchanged(service), [Change::CreateTask(standby)]);
+            }
+        }
+    }
+    decision
+}
+
+/// Returns whether a task is lost, and stays live because no other task of its slot is on a reachable node.
+pub(super) fn is_kept(state: &State, slot: &SlotTasks<'_>, task: &Task) -> bool {
+    is_lost(state, task)
+        && is_keepable(state, task)
+        && slot.live().all(|other| !holds_node(other) || is_lost(state, other))
+}
+
+fn needs_standby(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
+    let is_of_earlier_run =
+        |task: &Task| service.spec.mode.is_job() && task.task_version != service.task_version;
+    slot.live().any(|task| is_kept(state, slot, task) && !is_of_earlier_run(task))
+        && slot.live().all(|task| task.status.state >= TaskState::Assigned)
+}
+
+/// Returns the changes that stop a standby or its predecessors, once it is clear which of them the slot needs.
+fn resolve(
+    state: &State,
+    service: &Service,
+    slot: &SlotTasks<'_>,
+    standby: &Task,
+    moment: Moment,
+    decision: &mut Decision,
+) -> Vec<Change> {
+    let predecessors = slot.live().filter(|task| task.id != standby.id);
+    let (kept, over): (Vec<&Task>, Vec<&Task>) = predecessors.partition(|task| is_keepable(state, task));
+    let is_outdated = !kept.is_empty() && standby.task_version != slot_spec(service, slot.key).1;
+    if is_outdated || over.iter().any(|task| task.status.state == TaskState::Complete) {
+        return vec![stop(standby)];
+    }
+    if !over.is_empty() {
+        return over.into_iter().map(stop).collect();
+    }
+    // A change of volume bindings puts only the service in scope.
+    if kept.iter().any(|task| state.homes_of(&task.spec, task.slot).next().is_some()) {
+        decision.wait(service.id, slot.key);
+    }
+    let returned = kept.iter().filter(|task| !is_lost(state, task)).filter_map(|task| state.node(task.node?));
+    match returned.map(|node| moment.due(node.status.since + REPORT_WAIT, REPORT_WAIT)).min() {
+        Some(at) if at <= moment.now => return vec![stop(standby)],
+        Some(at) => decision.wake(at),
+        None => {}
+    }
+    Vec::new()
+}
+
+fn stop(task: &Task) -> Change {
+    Change::SetDesired { task: task.id, desired: DesiredState::Shutdown }
+}
+
+#[cfg(test)]
+#[path = "failover_tests.rs"]
+mod tests;
