@@ -39,6 +39,7 @@ mod plan_rests;
 mod referenced_images_stay;
 mod reservations_fit;
 mod rollouts_end;
+mod running_tasks_are_kept;
 mod services_run_as_wanted;
 pub mod specs_are_the_users;
 mod stacks_come_and_go;
@@ -49,6 +50,7 @@ mod tasks_find_their_data;
 mod tasks_that_wait_have_to;
 mod the_best_node_is_taken;
 mod update_respects_parallelism;
+mod volumes_have_one_writer;
 
 use acknowledged_changes_stay::Acknowledged;
 use containers::Containers;
@@ -175,6 +177,7 @@ impl Promises {
         no_number_twice::check_containers(&self.containers, task, state)?;
         reservations_fit::check_containers(&self.containers, task, node, state)?;
         generic_resources_are_owned_once::check_containers(&self.containers, task, node)?;
+        volumes_have_one_writer::check(&self.containers, task, node)?;
         self.disks.start(task, node)?;
         self.containers.start(task, node);
         Ok(())
@@ -208,8 +211,10 @@ pub fn after_pass(
         })?;
         moves_make_things_better::check(&next, transaction)?;
         moves_keep_their_pace::check(&next, transaction, now)?;
+        let before = next.clone();
         next.apply(transaction)
             .map_err(|refusal| plan_rests::broken(format!("a decision does not apply: {refusal}")))?;
+        running_tasks_are_kept::check(&before, transaction, &next)?;
     }
     drains_end_in_time::check(&next, now, decision.wake_at)?;
     no_time_is_overdue::check(&next, liveness.wall(now))?;

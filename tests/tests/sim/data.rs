@@ -1,7 +1,7 @@
-//! Seeded histories of services that share volumes, checked by the invariant `tasks_find_their_data`.
+//! Seeded histories of services that share volumes, checked by the invariants `tasks_find_their_data` and `volumes_have_one_writer`.
 
 use manager_core::testing::service;
-use proto::model::{Availability, ServiceId};
+use proto::model::{Availability, RolloutOrder, ServiceId};
 use std::time::Duration;
 use tests::sim::{Failure, Settings, World, requests::Request, rng::Rng};
 
@@ -13,6 +13,19 @@ fn no_task_starts_without_its_data_while_services_nodes_and_leaders_change() -> 
     (0..12).try_for_each(history)
 }
 
+#[test]
+fn an_outage_restarts_no_task_that_its_volume_holds_on_the_node() -> Result<(), Failure> {
+    let mut world = World::new(Settings::scripted(1, 3, NODES));
+    let db = world.create(service("db").volume(VOLUMES[0]).build())?;
+    world.wait_for("the task runs", Duration::from_secs(60), |world| world.running(db).len() == 1)?;
+    let task = world.running(db).remove(0);
+    world.cut_off(world.host_of(&task), Duration::from_secs(30));
+    world.run_for(Duration::from_secs(90))?;
+    assert_eq!(Vec::from_iter(world.state().tasks_of(db).map(|it| it.id)), [task.id]);
+    assert_eq!(world.containers_of(db), 1);
+    Ok(())
+}
+
 fn history(seed: u64) -> Result<(), Failure> {
     let (mut world, mut rng) = (World::new(Settings::scripted(seed, 3, NODES)), Rng::new(seed));
     let mut services = vec![world.create(service("first").volume(VOLUMES[0]).build())?];
@@ -21,17 +34,20 @@ fn history(seed: u64) -> Result<(), Failure> {
     })?;
     for step in 0..30 {
         let (host, place) = (rng.place(NODES), rng.place(services.len()));
-        match rng.place(9) {
+        match rng.place(11) {
             0 if services.len() > 1 => world.demand(Request::Remove(services.swap_remove(place)))?,
             0..=2 => {
                 let volume = VOLUMES[rng.place(VOLUMES.len())];
-                services.push(world.create(service(&format!("app-{step}")).volume(volume).build())?);
+                let order = [RolloutOrder::StopFirst, RolloutOrder::StartFirst][rng.place(2)];
+                let app = service(&format!("app-{step}")).volume(volume).order(order);
+                services.push(world.create(app.build())?);
             }
             3 => world.update(services[place], |spec| spec.task.force_update += 1)?,
             4 => world.set_availability(host, Availability::Drain)?,
             5 => world.set_availability(host, Availability::Active)?,
             6 => world.power_off(host),
             7 => world.power_back(host),
+            8 | 9 => world.cut_off(host, rng.millis(1000, 30_000)),
             _ => {
                 world.kill_leader();
                 world.start_managers();

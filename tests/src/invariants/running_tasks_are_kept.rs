@@ -1,0 +1,43 @@
+//! The leader stops a running task only if it was replaced or is no longer wanted. A replacement counts once it has a node.
+
+use super::{Broken, Kept, holds_node, named};
+use manager_core::{
+    queries::placement,
+    state::{Change, State, Transaction},
+};
+use proto::model::{Availability, DesiredState, Task, TaskState};
+
+/// Checks a transaction against the state that it was decided from. Scaling down and preemption use other changes.
+pub(super) fn check(before: &State, transaction: &Transaction, after: &State) -> Kept {
+    for change in &transaction.changes {
+        if let Change::SetDesired { task, desired: DesiredState::Shutdown } = change
+            && let Some(task) = before.task(*task)
+            && (task.desired, task.status.state) == (DesiredState::Running, TaskState::Running)
+            && is_wanted(after, task)
+            && !is_replaced(after, task)
+        {
+            let what = format!("{}, is stopped although nothing has replaced it", named(task));
+            return Err(Broken::new("running_tasks_are_kept", what));
+        }
+    }
+    Ok(())
+}
+
+fn is_wanted(state: &State, task: &Task) -> bool {
+    let (Some(service), Some(node)) = (state.service(task.service), task.node.and_then(|id| state.node(id)))
+    else {
+        return false;
+    };
+    task.task_version == service.task_version
+        && service.job.as_ref().is_none_or(|run| run.end.is_none())
+        && node.spec.availability != Availability::Drain
+        && placement::may_keep(node, &task.spec.task)
+}
+
+fn is_replaced(state: &State, task: &Task) -> bool {
+    state.tasks_in(task.service, task.slot).any(|other| {
+        let has_completed_job = task.spec.mode.is_job()
+            && (other.task_version, other.status.state) == (task.task_version, TaskState::Complete);
+        has_completed_job || other.is_runnable() && (holds_node(other) || other.moved.is_some())
+    })
+}
