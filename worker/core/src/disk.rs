@@ -1,5 +1,12 @@
 //! Disks that fill up: when unused images are removed to make room, and when a node takes no new tasks.
 
+use proto::model::{Task, TaskState};
+
+/// A disk with this much free space is not under pressure, unless the threshold is set below its default.
+const AMPLE_GIB: u64 = 10;
+/// The free space at which such a disk recovers.
+const AMPLE_AGAIN_GIB: u64 = 12;
+
 /// So much further a disk has to come down before it counts as having room again, in percent. A node at the mark would be
 /// taken in and out by each file otherwise.
 const RECOVERY: u64 = 2;
@@ -83,17 +90,34 @@ fn surplus(space: DiskSpace, marks: DiskMarks) -> u64 {
     space.used.saturating_sub(u64::try_from(kept).unwrap_or(u64::MAX))
 }
 
-/// Why the node takes no new tasks because of the disk of a folder, given what speaks against them so far; `None` if it does.
-/// The words hold until there is room again: they are kept by all managers.
+/// Returns why the disk of a directory keeps the node from accepting new tasks. `before` is the current reason.
+/// The message has no changing values, because the managers replicate it.
 pub fn pressure(before: &str, folder: &str, disk: Disk, marks: DiskMarks) -> Option<String> {
     let mark = u64::from(marks.refuse_above);
     let recovered = mark.saturating_sub(RECOVERY);
-    let full = |space: DiskSpace, words: String| {
-        let words = format!("{words}: new tasks are accepted again at {recovered} % or less");
-        space.is_above(if words == before { recovered } else { mark }).then_some(words)
+    let full = |space: DiskSpace, cause: String, counts_bytes: bool| {
+        let or_free =
+            if counts_bytes { format!(", or with {AMPLE_AGAIN_GIB} GiB free") } else { String::new() };
+        let message = format!(
+            "the disk of {folder} {cause}: new tasks are accepted again at {recovered} % or less{or_free}"
+        );
+        let (percent, gib) = if message == before { (recovered, AMPLE_AGAIN_GIB) } else { (mark, AMPLE_GIB) };
+        let is_ample = counts_bytes && space.available >= gib << 30;
+        (space.is_above(percent) && !is_ample).then_some(message)
     };
-    full(disk.bytes, format!("the disk of {folder} is over {mark} % full"))
-        .or_else(|| full(disk.files, format!("the disk of {folder} has used over {mark} % of its inodes")))
+    full(
+        disk.bytes,
+        format!("is over {mark} % full"),
+        marks.refuse_above >= DiskMarks::default().refuse_above,
+    )
+    .or_else(|| full(disk.files, format!("has used over {mark} % of its inodes"), false))
+}
+
+/// Returns whether `task` restarts `earlier`, a task of the same node. Pressure does not reject a restart.
+pub fn is_restart_of(task: &Task, earlier: &Task) -> bool {
+    (task.service, task.slot, task.task_version) == (earlier.service, earlier.slot, earlier.task_version)
+        && earlier.status.state.is_terminal()
+        && earlier.status.state != TaskState::Rejected
 }
 
 #[cfg(test)]
@@ -142,6 +166,15 @@ mod tests {
         assert!(said.starts_with("the disk of /data has used over 95 % of its inodes"), "{said}");
         assert_eq!([93, 94].map(|percent| is_full(&said, files(percent), MARKS)), [false, true]);
         assert_eq!([85, 100].map(|percent| to_collect(files(percent), MARKS)), [0, 10]);
+    }
+
+    #[test]
+    fn a_large_disk_is_full_only_when_few_bytes_are_free_or_the_threshold_was_lowered() {
+        let free = |gib: u64| Disk { bytes: DiskSpace { used: 2 << 40, available: gib << 30 }, ..used(0) };
+        let full = |before: &str| [9, 10, 12].map(|gib| is_full(before, free(gib), MARKS));
+        assert_eq!(full(""), [true, false, false]);
+        assert_eq!(full(&pressure("", "/data", free(9), MARKS).unwrap()), [true, true, false]);
+        assert!(is_full("", free(100), DiskMarks { refuse_above: 90, ..MARKS }));
     }
 
     #[test]

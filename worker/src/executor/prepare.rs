@@ -33,7 +33,7 @@ use std::{
 };
 use tokio_util::sync::CancellationToken;
 use worker_core::{
-    edge, etc_files,
+    disk, edge, etc_files,
     health::{ImageHealthError, Plan, image_health},
     network::{HostPort, endpoint::is_disconnected},
     oci_spec::{self, Architecture, NetworkNamespace, SpecError, SpecInput, links::LinkTarget},
@@ -200,6 +200,16 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         reason.map_or(Ok(()), |reason| Err(PrepareError::Pressure(reason)))
     }
 
+    /// Returns whether the node is under pressure, and its task store shows that the task is a restart.
+    async fn restarts_under_pressure(&self) -> bool {
+        if self.node.disks.refusal().is_none() {
+            return false;
+        }
+        let ledger = self.node.ledger.clone();
+        let tasks = blocking(move || ledger.tasks()).await;
+        tasks.is_ok_and(|tasks| tasks.iter().any(|earlier| disk::is_restart_of(self.task, earlier)))
+    }
+
     /// Fails if a volume that holds the task's data would be recreated empty.
     fn check_required_volumes(&self) -> Result<(), PrepareError> {
         let vanished = self.task.required_volumes.iter().find(|name| self.node.volumes.has_vanished(name));
@@ -212,7 +222,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         // The managers may not have known yet when they chose the node. A standalone container was checked at its creation,
         // and a proxy needs no image.
         let is_edge = self.task.spec.task.edge;
-        self.check_disk_pressure(is_own(self.task) || is_edge)?;
+        self.check_disk_pressure(is_own(self.task) || is_edge || self.restarts_under_pressure().await)?;
         let users = self.users()?;
         let standalone = self.standalone_inputs(users.is_some()).await?;
         let standalone = standalone.as_ref();

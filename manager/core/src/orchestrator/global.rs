@@ -3,7 +3,7 @@
 //! | The node | Its task |
 //! | --- | --- |
 //! | is ready, active and suits the service (constraints, platform, runtime) | runs, and is made if there is none |
-//! | is paused, out of room, or lacks the plugin of a volume or a newer program | stays while it runs, also through an update, which it gets when the node takes tasks again; none is made |
+//! | is paused, out of room, or lacks the plugin of a volume or a newer program | stays while it runs, also through an update, which it gets when the node takes tasks again; none is made, except for a restart under resource pressure |
 //! | is down | stays, and goes on when the node is back; one that is out of date is stopped |
 //! | is drained, active without suiting the service, or has a taint that drives the task away | is stopped |
 //! | was removed | is forgotten |
@@ -42,7 +42,7 @@ pub(crate) fn decide(state: &State, scope: &Scope, now: Timestamp, ids: &mut dyn
         for slot in slots.iter() {
             let SlotKey::Node(id) = slot.key else { continue };
             let node = state.node(id).map(AsRef::as_ref);
-            tidy(service, &slot, node, stay(service, node, proxies.as_ref()), &mut decision);
+            tidy(service, &slot, node, stay(state, service, node, proxies.as_ref()), &mut decision);
         }
         let has_none = |id| state.tasks_in(service.id, SlotKey::Node(id)).next().is_none();
         forget(state, service, has_none, &mut decision);
@@ -52,7 +52,7 @@ pub(crate) fn decide(state: &State, scope: &Scope, now: Timestamp, ids: &mut dyn
         let all = some.is_none().then(|| state.nodes()).into_iter().flatten();
         let some = some.into_iter().flatten().filter_map(|&key| state.node(on_node(key)?));
         let is_included = |node: &Node| proxies.as_ref().is_none_or(|proxies| proxies.includes(node));
-        for node in all.chain(some).filter(|node| accepts(node, service) && is_included(node)) {
+        for node in all.chain(some).filter(|node| may_fill(state, node, service) && is_included(node)) {
             let slot = by_node.get(&node.id);
             let key = SlotKey::Node(node.id);
             let filled =
@@ -73,12 +73,27 @@ pub(crate) fn accepts(node: &Node, service: &Service) -> bool {
     takes(node, wanted_on(node, service))
 }
 
+/// Like [`accepts`], but resource pressure does not prevent the restart of a task that the node had.
+pub(super) fn may_fill(state: &State, node: &Node, service: &Service) -> bool {
+    let slot = SlotKey::Node(node.id);
+    let (spec, version) = slot_spec(service, slot);
+    accepts(node, service)
+        || !spec.task.edge
+            && (node.status.state, node.spec.availability) == (NodeState::Ready, Availability::Active)
+            && can_run(node, spec)
+            && slots::last_node(state, service.id, slot, version).is_some()
+}
+
 /// Returns whether the node takes a new task of a spec.
 pub(crate) fn takes(node: &Node, spec: &ServiceSpec) -> bool {
     if spec.task.edge {
         return node.status.state == NodeState::Ready && edge::is_eligible(node, &spec.task);
     }
-    takes_tasks(node) && placement::suits(node, &spec.task) && !placement::needs_upgrade(node, spec)
+    takes_tasks(node) && can_run(node, spec)
+}
+
+fn can_run(node: &Node, spec: &ServiceSpec) -> bool {
+    placement::suits(node, &spec.task) && !placement::needs_upgrade(node, spec)
 }
 
 /// What is asked of the service's task on a node: before an update is promoted, that is what it was.
@@ -112,7 +127,7 @@ enum Stay {
     Forgotten,
 }
 
-fn stay(service: &Service, node: Option<&Node>, proxies: Option<&ProxyNodes<'_>>) -> Stay {
+fn stay(state: &State, service: &Service, node: Option<&Node>, proxies: Option<&ProxyNodes<'_>>) -> Stay {
     let Some(node) = node else { return Stay::Forgotten };
     if let Some(proxies) = proxies {
         return match node.status.state {
@@ -129,7 +144,7 @@ fn stay(service: &Service, node: Option<&Node>, proxies: Option<&ProxyNodes<'_>>
         (_, NodeState::Down) => Stay::Current,
         (Availability::Pause, NodeState::Ready) if taints::expels(node, &wanted.task) => Stay::None,
         (Availability::Pause, _) | (_, NodeState::Unknown) => Stay::Unended,
-        (Availability::Active, NodeState::Ready) if takes(node, wanted) => Stay::All,
+        (Availability::Active, NodeState::Ready) if may_fill(state, node, service) => Stay::All,
         (Availability::Active, NodeState::Ready) if placement::may_keep(node, &wanted.task) => Stay::Unended,
         (Availability::Active, NodeState::Ready) => Stay::None,
     }

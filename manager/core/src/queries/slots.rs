@@ -1,7 +1,7 @@
 //! The tasks of a service by slot.
 
 use crate::state::{State, derived::tasks::is_live};
-use proto::model::{Service, ServiceId, SlotKey, Task};
+use proto::model::{NodeId, Service, ServiceId, SlotKey, Task, TaskState};
 use std::sync::Arc;
 
 /// The tasks of a service, those of one slot side by side.
@@ -61,6 +61,21 @@ impl<'a> SlotTasks<'a> {
 /// Whether the restart policy allows the slot no further task.
 pub(crate) fn is_given_up(service: &Service, slot: SlotKey) -> bool {
     service.restarts.get(&slot).is_some_and(|history| history.given_up.is_some())
+}
+
+/// Returns the node that a slot may return to despite resource pressure: the one on which its last task ended, if that had
+/// the same version and was not rejected.
+pub(crate) fn last_node(
+    state: &State,
+    service: ServiceId,
+    slot: SlotKey,
+    task_version: u64,
+) -> Option<NodeId> {
+    let assigned =
+        state.tasks_in(service, slot).filter(|it| it.status.state >= TaskState::Assigned && !it.preflight);
+    let last = assigned.max_by_key(|task| age(task))?;
+    let has_ended = last.status.state.is_terminal() && last.status.state != TaskState::Rejected;
+    last.node.filter(|_| has_ended && last.task_version == task_version)
 }
 
 /// Orders the tasks of a slot from old to new; no two of them count as made at the same time.

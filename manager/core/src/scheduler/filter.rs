@@ -41,7 +41,7 @@ pub(super) struct Need<'a> {
     pub avoid: BTreeSet<NodeId>,
     /// Whether others should rather make room elsewhere: tasks like it have run, so it is these nodes that are at fault.
     pub flees: bool,
-    /// The node that its slot is bound to.
+    /// The node that its slot returns to, even under resource pressure.
     pub home: Option<NodeId>,
     /// A volume or host path that it needs, with the nodes that have it.
     pub data: Option<(String, Nodes)>,

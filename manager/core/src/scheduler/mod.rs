@@ -37,6 +37,7 @@ mod node_capacity;
 mod node_set;
 mod pools;
 mod preemption;
+mod pressure;
 mod returning;
 mod rules;
 mod spread;
@@ -46,15 +47,12 @@ mod trial;
 mod waiting;
 
 use crate::{
-    queries::failover,
-    {
-        Decision,
-        liveness::node_as_seen,
-        networks::networks_of,
-        queries::contacts::Liveness,
-        state::{Change, State, invariants::holds::pending_reason},
-        volumes::{self, Location, Sharing},
-    },
+    Decision,
+    liveness::node_as_seen,
+    networks::networks_of,
+    queries::{contacts::Liveness, failover, slots::last_node},
+    state::{Change, State, invariants::holds::pending_reason},
+    volumes::{self, Location, Sharing},
 };
 use addresses::Addresses;
 use affinity_peers::AffinityPeers;
@@ -283,7 +281,11 @@ impl<'a> Placing<'a> {
             let Some((chosen, generic)) = chosen else {
                 // The others are like it, so none of them fits either.
                 let all: Vec<usize> = (0..self.rooms.len()).collect();
-                let left = self.make_room(&free[nth..], &need, &all);
+                let rest = self.return_under_pressure(&free[nth..], &need);
+                if rest.is_empty() {
+                    return;
+                }
+                let left = self.make_room(&rest, &need, &all);
                 if !left.is_empty() {
                     let (message, largest) = explain::no_suitable_node(&self.rooms, &need);
                     self.placed.largest.insert(groups::kind(task), largest);
@@ -316,7 +318,8 @@ impl<'a> Placing<'a> {
             Err(message) => return self.say(task, &message),
         };
         let mut need = Need::of(task, scarce, networks).under(self.company.rules());
-        need.home = self.state.homes_of(&task.spec, task.slot).next().map(|(_, node)| node);
+        let bound = self.state.homes_of(&task.spec, task.slot).next().map(|(_, node)| node);
+        need.home = bound.or_else(|| last_node(self.state, task.service, task.slot, task.task_version));
         match filter::check(&self.rooms[own], &need) {
             Ok(()) => {
                 let generic = self.rooms.take(own, &need);

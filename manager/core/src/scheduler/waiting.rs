@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     networks::networks_of,
-    queries::{contacts::Liveness, failover::awaits_report},
+    queries::{contacts::Liveness, failover::awaits_report, placement::pressure},
     scope::PAUSE_MAX,
     state::{
         State,
@@ -217,6 +217,8 @@ impl<'a> News<'a> {
             is.own = own(self.state, need.service, is.node.id);
         }
         match (filter::check(&was, need), filter::check(&is, need)) {
+            // A slot may return to it.
+            _ if pressure(is.node).is_some() => true,
             (Err(before), Err(unfit)) if before == unfit => {
                 !explain::reads_alike(&was, &is, &unfit, largest)
                     || may_make_room(self.state, &is, need, priority)

@@ -45,7 +45,9 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn
             // What has to leave a node that takes no tasks is not replaced there.
             let in_place = match slot.key {
                 SlotKey::Replica(_) => true,
-                SlotKey::Node(node) => state.node(node).is_some_and(|node| global::accepts(node, service)),
+                SlotKey::Node(node) => {
+                    state.node(node).is_some_and(|node| global::may_fill(state, node, service))
+                }
             };
             if !in_place {
                 continue;

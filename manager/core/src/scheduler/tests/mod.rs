@@ -379,3 +379,21 @@ fn a_task_goes_where_its_runtime_is() {
     let expected = "no suitable node (0 of 3 nodes: 3 lack runtime kata, see `shoal daemon --add-runtime`)";
     assert_eq!(said(&harness, "db"), expected);
 }
+
+#[test]
+fn a_slot_returns_to_its_node_under_pressure_only_if_no_other_fits() {
+    for (web, has_spare) in
+        [(service("web"), false), (service("web").global(), false), (service("web"), true)]
+    {
+        let mut harness = TestHarness::new();
+        let full = harness.add(node(1));
+        let web = harness.create(web);
+        harness.settle();
+        let expected = if has_spare { harness.add(node(2)) } else { full };
+        harness.edit_node(full, |node| node.description.as_mut().unwrap().disk.pressure = "full".into());
+        harness.fail_one(web);
+        harness.settle();
+        let live = Vec::from_iter(harness.live(web).iter().map(|task| (task.node, task.status.state)));
+        assert_eq!(live, [(Some(expected), TaskState::Running)]);
+    }
+}
