@@ -8,7 +8,7 @@
 //!
 //! None of this counts as a restart. Until the returned node has had time to report, the scheduler skips the standby.
 
-use super::new_task;
+use super::{new_task, start_order};
 use crate::{
     Decision,
     decision::unchanged,
@@ -36,7 +36,7 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn
         for slot in scope.slots(state, service.id).iter().filter(|it| matches!(it.key, SlotKey::Replica(_))) {
             if let Some(standby) = slot.live().find(|task| is_standby(task)) {
                 decision.turn_to_slot(service.id, slot.key);
-                let changes = resolve(state, service, &slot, standby, moment, &mut decision);
+                let changes = resolve(state, service, &slot, standby, moment, ids, &mut decision);
                 decision.propose([as_seen(standby)].into_iter().chain(unchanged(service)), changes);
             } else if needs_standby(state, service, &slot) {
                 let waits = slot.tasks.iter().any(|task| !is_live(task) && holds_node(task));
@@ -71,6 +71,7 @@ fn resolve(
     slot: &SlotTasks<'_>,
     standby: &Task,
     moment: Moment,
+    ids: &mut dyn IdSource,
     decision: &mut Decision,
 ) -> Vec<Change> {
     let predecessors = slot.live().filter(|task| task.id != standby.id);
@@ -80,7 +81,16 @@ fn resolve(
         return vec![stop(standby)];
     }
     if !over.is_empty() {
-        return over.into_iter().map(stop).collect();
+        let mut changes: Vec<Change> = over.iter().copied().map(stop).collect();
+        // The node has rebooted. A standby would start without waiting for its dependencies.
+        if kept.is_empty()
+            && over.iter().any(|task| !is_lost(state, task))
+            && start_order::applies(state, service)
+        {
+            let new = new_task(service, slot.key, DesiredState::Ready, moment.now, ids);
+            changes.extend([stop(standby), Change::CreateTask(start_order::defer(state, service, new))]);
+        }
+        return changes;
     }
     // A change of volume bindings puts only the service in scope.
     if kept.iter().any(|task| state.homes_of(&task.spec, task.slot).next().is_some()) {

@@ -10,7 +10,7 @@
 //!
 //! The edge proxies have their own rules: see `queries::edge`.
 
-use super::{new_task, takes_tasks};
+use super::{new_task, start_order, takes_tasks};
 use crate::{
     Decision,
     decision::unchanged,
@@ -61,6 +61,7 @@ pub(crate) fn decide(state: &State, scope: &Scope, now: Timestamp, ids: &mut dyn
                 let waits = slot.is_some_and(|slot| slot.tasks.iter().any(|task| holds_node(task)));
                 let desired = if waits { DesiredState::Ready } else { DesiredState::Running };
                 let task = new_task(service, key, desired, now, ids);
+                let task = if slot.is_some() { start_order::defer(state, service, task) } else { task };
                 decision.propose(unchanged(service), [Change::CreateTask(task)]);
             }
         }

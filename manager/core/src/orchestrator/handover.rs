@@ -2,7 +2,8 @@
 //!
 //! A replacement that was made with the wish `ready` is started once
 //!
-//! - its delay is over, and
+//! - its delay is over,
+//! - its dependencies are up, if it is a restart (`start_order`), and
 //! - every task before it in the slot has ended, or can't be waited for: its node is gone or down, or
 //!   it has not ended [`OLD_TASK_WAIT`] after its grace period. Where both write to the same volume of a node, that node lets
 //!   the replacement wait on.
@@ -10,7 +11,7 @@
 //! Where the replacement starts first, the tasks before it are stopped once it runs. One that was to be moved for a better spread
 //! stays if its replacement takes longer than the progress deadline of the service's updates.
 
-use super::{must_leave, restart};
+use super::{must_leave, restart, start_order};
 use crate::{
     Decision,
     decision::unchanged,
@@ -30,7 +31,7 @@ use crate::{
     },
 };
 use proto::model::{DesiredState, RolloutConfig, Service, Task, Timestamp, container::STOP_GRACE_PERIOD};
-use std::time::Duration;
+use std::{cell::OnceCell, time::Duration};
 
 /// How long a task may take to end beyond its grace period before its replacement starts anyway.
 pub const OLD_TASK_WAIT: Duration = Duration::from_secs(60);
@@ -42,9 +43,10 @@ const NEW_LEADER_GRACE: Duration = Duration::from_secs(60);
 pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment) -> Decision {
     let mut decision = Decision::default();
     for service in scope.services(state).filter(|service| !service.removing) {
+        let dependencies_met_at = OnceCell::new();
         for slot in scope.slots(state, service.id).iter() {
             decision.turn_to_slot(service.id, slot.key);
-            start_ready(state, service, &slot, moment, &mut decision);
+            start_ready(state, service, &slot, &dependencies_met_at, moment, &mut decision);
             if slot.tasks.len() > 1 {
                 stop_replaced(state, service, &slot, moment, &mut decision);
             }
@@ -57,6 +59,7 @@ fn start_ready(
     state: &State,
     service: &Service,
     slot: &SlotTasks<'_>,
+    dependencies_met_at: &OnceCell<Option<Timestamp>>,
     moment: Moment,
     decision: &mut Decision,
 ) {
@@ -64,7 +67,16 @@ fn start_ready(
     for task in slot.live().filter(is_held_back) {
         let predecessors = slot.tasks.iter().filter(|other| other.id != task.id);
         let waits_until = predecessors.filter_map(|other| blocks_until(state, task, other)).max();
-        let at = waits_until.max(restart::starts_at(service, task, moment));
+        let mut at = waits_until.max(restart::starts_at(service, task, moment));
+        if at <= Some(moment.now)
+            && let Some(deadline) = start_order::deadline(task, moment)
+        {
+            let met_at = dependencies_met_at.get_or_init(|| start_order::met_at(state, service, moment));
+            at = Some(met_at.map_or(deadline, |at| at.min(deadline)));
+            // Changes of other services do not put the slot in scope.
+            decision.lacking.insert(service.id);
+            decision.wait(service.id, slot.key);
+        }
         match at {
             Some(at) if at > moment.now => decision.wake(at),
             _ => {

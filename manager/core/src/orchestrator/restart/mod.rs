@@ -14,7 +14,7 @@ pub(crate) use policy::ran_for;
 pub use policy::{RAN_WELL, delay_after};
 pub(super) use policy::{Verdict, judge};
 
-use super::{failover, global, must_leave, order_in, replace};
+use super::{failover, global, must_leave, order_in, replace, start_order};
 use crate::{
     Decision,
     decision::unchanged,
@@ -150,9 +150,12 @@ fn settle(
             let (mut changes, new) = replace(state, service, slot, order, now, ids);
             changes.extend(set_history(service, slot.key, history));
             // It is prepared during the delay, and started by the handover.
-            let new = match at > now && !is_rolled_back(service, task) {
-                true => NewTask { start_after: Some(at), desired: DesiredState::Ready, ..new },
-                false => new,
+            let new = if fate(state, task) == Fate::Lost || is_rolled_back(service, task) {
+                new
+            } else if at > now {
+                NewTask { start_after: Some(at), desired: DesiredState::Ready, ..new }
+            } else {
+                start_order::defer(state, service, new)
             };
             changes.push(Change::CreateTask(new));
             changes
