@@ -5,7 +5,9 @@ use crate::state::{
     State,
     records::releases::{Phase, Release},
 };
-use proto::model::{Name, RolloutState, Service, ServiceId, Stack, StackDependency, StackSpec};
+use proto::model::{
+    Name, RolloutState, Service, ServiceId, Stack, StackCondition, StackDependency, StackSpec,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the services that may not start yet, each with a message that names its unmet dependencies.
@@ -43,6 +45,12 @@ pub(crate) fn unmet_dependency<'a>(
     name: &Name,
 ) -> Option<&'a StackDependency> {
     dependencies(&release.spec, name).into_iter().find(|it| !is_met(state, release, it))
+}
+
+/// Returns whether another service of the stack waits for this one to complete.
+pub fn is_step(spec: &StackSpec, service: &Name) -> bool {
+    let mut dependencies = spec.services.iter().flat_map(|one| &one.depends_on);
+    dependencies.any(|it| it.condition == StackCondition::Completed && it.service == *service)
 }
 
 /// Returns the direct and transitive dependencies of a service, nearest first.

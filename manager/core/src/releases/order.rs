@@ -1,17 +1,12 @@
 //! What the update of a service waits for.
 
 use super::verdict;
+pub use crate::queries::dependencies::is_step;
 use crate::{
     queries::{conditions, dependencies::unmet_dependency},
     state::{State, records::releases::Release},
 };
-use proto::model::{Name, StackCondition, StackSpec};
-
-/// Returns whether another service of the stack waits for this one to complete.
-pub fn is_step(spec: &StackSpec, service: &Name) -> bool {
-    let mut dependencies = spec.services.iter().flat_map(|one| &one.depends_on);
-    dependencies.any(|it| it.condition == StackCondition::Completed && it.service == *service)
-}
+use proto::model::Name;
 
 /// Returns why a service keeps its old spec, if the release is running and has not applied the new one.
 pub fn waiting_for(state: &State, release: &Release, service: &Name) -> Option<String> {

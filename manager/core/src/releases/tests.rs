@@ -371,3 +371,20 @@ proptest! {
         prop_assert!(!shop.latest().is_running(), "{:?}", shop.latest().progress);
     }
 }
+
+#[test]
+fn deploying_again_restarts_failed_replicas_and_leaves_running_and_completed_ones() {
+    let web = service("web").replicas(3).restart(|it| it.condition = RestartCondition::None);
+    let file = stack("shop").service(web);
+    let mut shop = Shop::empty();
+    shop.deploy(file.clone(), ORDERED);
+    let before = shop.0.live(shop.id("web"));
+    shop.0.report(&before[0], TaskState::Complete);
+    shop.0.report(&before[1], TaskState::Failed);
+    shop.wait();
+    assert_eq!(shop.deploy(file.clone(), ORDERED), Some(2));
+    assert!(shop.latest().has_succeeded(), "{:?}", shop.latest().progress);
+    let after = shop.0.live(shop.id("web"));
+    assert_eq!((after.len(), after[0].slot, after[1].id), (2, before[1].slot, before[2].id));
+    assert_eq!(shop.deploy(file, ORDERED), None);
+}

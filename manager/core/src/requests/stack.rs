@@ -7,7 +7,7 @@ use super::{
     stack_kept, stack_kernel_options, stack_payloads,
 };
 use crate::{
-    queries::conditions,
+    queries::{conditions, dependencies::is_step},
     routes, stacks,
     state::{
         Change, Expect, ObjectId, State, Transaction,
@@ -18,7 +18,8 @@ use proto::{
     model::{
         Content, Id, IdSource, Name, Network, NetworkId, NetworkSpec, PayloadId, PayloadKind, PayloadName,
         Problems, RestartCondition, RolloutState, Service, ServiceId, ServiceSpec, Stack, StackCondition,
-        StackId, StackService, StackSpec, Timestamp, field_path::REPLICAS, problem::Subject, stack::stack_of,
+        StackId, StackService, StackSpec, TaskState, Timestamp, field_path::REPLICAS, problem::Subject,
+        stack::stack_of,
     },
     wire::ErrorObject,
 };
@@ -199,7 +200,7 @@ pub(crate) fn apply_selected(
         }
         let is_it = |former: &&StackService| former.spec.name == one.spec.name;
         let former = known.and_then(|stack| stack.spec.services.iter().find(is_it));
-        let created = work.service(&spec.name, one, former, selection.reruns.contains(&one.spec.name), ids);
+        let created = work.service(&spec, one, former, selection.reruns.contains(&one.spec.name), ids);
         waiting.extend(created.filter(|_| !one.depends_on.is_empty() && !selection.ignores_dependencies));
     }
     let (mut leaving, mut leaving_payloads, mut gone) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
@@ -425,13 +426,13 @@ impl Work {
     /// Creates or updates a service; returns its ID if it is new.
     fn service(
         &mut self,
-        stack: &Name,
+        stack_spec: &StackSpec,
         asked: &StackService,
         former: Option<&StackService>,
         reruns: bool,
         ids: &NewIds,
     ) -> Option<ServiceId> {
-        let spec = &asked.spec;
+        let (stack, spec) = (&stack_spec.name, &asked.spec);
         let subject = ErrorObject::new("service", &spec.name);
         let Some(present) = self.scratch.service_named(&spec.name).cloned() else {
             let id = *ids.services.get(&spec.name)?;
@@ -466,7 +467,11 @@ impl Work {
                 && present.replicas() != Some(0)
                 && conditions::meets(&self.scratch, &present, StackCondition::Completed)
         };
-        if *present.spec == spec && (!is_paused || has_completed()) {
+        // A rollout refills the slots itself, and releases decide when steps and jobs run again.
+        let may_revive =
+            !spec.needs_new_tasks(&present.spec) && !spec.mode.is_job() && !is_step(stack_spec, &spec.name);
+        let revived = may_revive.then(|| with_failed_slots_reset(&self.scratch, &present)).flatten();
+        if *present.spec == spec && revived.is_none() && (!is_paused || has_completed()) {
             self.note(&spec.name, Action::None, object);
             return None;
         }
@@ -478,7 +483,8 @@ impl Work {
                 super::client_data::replace(&mut spec, &asked.spec);
                 let spec =
                     if asked.keep_scale { autoscale::with_present_number(&present, spec) } else { spec };
-                service::update_to(&self.scratch, &present, present.version, spec, Claims::Deferred, self.now)
+                let present = revived.as_ref().unwrap_or(&present);
+                service::update_to(&self.scratch, present, present.version, spec, Claims::Deferred, self.now)
             }
         };
         if let Err(ServiceError::ScaledByLoad { min, max, .. }) = updated {
@@ -558,6 +564,17 @@ impl Work {
     pub(super) fn note(&mut self, name: impl ToString, action: Action, object: StackObject) {
         self.changes.push(StackChange { name: name.to_string(), action, object });
     }
+}
+
+/// Clears the restart history of the slots that were given up without completing, so that they get new tasks. Returns `None`
+/// if there are none.
+fn with_failed_slots_reset(state: &State, service: &Service) -> Option<Service> {
+    let mut restarts = service.restarts.clone();
+    restarts.retain(|_, history| {
+        let last = history.given_up.as_ref().and_then(|given_up| state.task(given_up.task));
+        last.is_none_or(|task| task.status.state == TaskState::Complete)
+    });
+    (restarts.len() < service.restarts.len()).then(|| Service { restarts, ..service.clone() })
 }
 
 /// The parts of a network that no node knows of.
