@@ -96,7 +96,7 @@ pub(crate) fn new_task(
 }
 
 /// The order that applies to a slot. Start-first falls back to stop-first if both tasks would write to the slot's volume, or if the
-/// new one needs the old one's host port or, with a default order, its capacity.
+/// new one needs the old one's host port, its share of a replica limit or, with a default order, its capacity.
 pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: RolloutOrder) -> RolloutOrder {
     let (spec, _) = slot_spec(service, slot);
     let is_written = || match slot {
@@ -109,6 +109,7 @@ pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: R
     let falls_back = order == RolloutOrder::StartFirst
         && (is_written()
             || host_ports::blocks_replacement(state, service.id, slot, spec)
+            || spare_capacity::is_at_replica_limit(state, service, slot)
             || spare_capacity::is_lacking(state, service, slot));
     if falls_back { RolloutOrder::StopFirst } else { order }
 }
