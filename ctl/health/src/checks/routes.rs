@@ -38,7 +38,10 @@ pub(crate) fn check(observed: &Observed, lost: &LostNodes<'_>) -> Option<Check> 
         // If a proxy fails on a ready node, the problem of its service keeps this one out of the lost node's incident.
         problems.push(object(EDGE_SERVICE).problem(harm, reason, "").caused_by(lost.latest()));
     }
-    let summary =
-        format!("{}{errors}, {running} of {desired} proxies running", counted(listed.routes.len(), "route"));
+    let note = if running == 1 { "; all routes depend on one proxy" } else { "" };
+    let summary = format!(
+        "{}{errors}, {running} of {desired} proxies running{note}",
+        counted(listed.routes.len(), "route")
+    );
     Some(Check::new(summary, problems))
 }

@@ -203,6 +203,18 @@ fn routes_and_encryption_have_rows_where_they_are_used() {
 }
 
 #[test]
+fn a_single_proxy_is_noted_but_is_no_problem() {
+    let mut routes = route_list(vec![listed_route("a.test", State::Valid)]);
+    (routes.proxies_running, routes.proxies_desired) = (1, 1);
+    let status = Status::of(&Observed { routes, ..healthy() }, NOW_MS);
+    assert!(
+        status.to_string().contains("1 of 1 proxies running; all routes depend on one proxy"),
+        "{status}"
+    );
+    assert!(status.healthy && status.alerts().is_empty());
+}
+
+#[test]
 fn a_certificate_of_a_route_is_reported_once_for_its_host() {
     let of = |state, edit: fn(&mut SiteCertificate)| {
         let mut routes = vec![listed_route("a.test", state), listed_route("a.test", state)];
