@@ -28,7 +28,14 @@ fn check_host(world: &World, host: &Host) -> Kept {
                 return broken(format!("it holds {}, which is not its any more", named(held)));
             }
             (Some(task), Some(held)) => {
-                if task.status.state != status.state && task.status.state != TaskState::Orphaned {
+                // After a restart in place, the managers may have the exit of an earlier run.
+                let is_later_exit = task.status.state.is_terminal()
+                    && status.state.is_terminal()
+                    && task.status.at != status.at;
+                if task.status.state != status.state
+                    && !is_later_exit
+                    && task.status.state != TaskState::Orphaned
+                {
                     return broken(format!("the managers have {}, it has {}", named(task), named(held)));
                 }
                 if host.ledger.get(&id).map(|kept| kept.status.state) != Some(status.state) {

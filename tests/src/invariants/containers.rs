@@ -1,6 +1,6 @@
 //! The containers that run, as somebody who sees all machines would know them.
 
-use super::Step;
+use super::{Step, a_task_is_started_once::is_restart};
 use manager_core::state::{EventKind, ObjectId};
 use proto::model::{NodeId, NodeState, Task, TaskId};
 use std::{
@@ -39,6 +39,15 @@ impl Containers {
 
     pub fn running(&self) -> impl Iterator<Item = &Running> {
         self.running.values()
+    }
+
+    pub fn is_running(&self, task: TaskId) -> bool {
+        self.running.contains_key(&task)
+    }
+
+    /// Returns the first runs. The managers may have recorded the exit before a restart, and reassigned the task's resources.
+    pub fn first_runs(&self) -> impl Iterator<Item = &Running> {
+        self.running().filter(|running| !is_restart(&running.task))
     }
 
     pub fn started(&self) -> usize {

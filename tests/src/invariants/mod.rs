@@ -172,10 +172,12 @@ impl Promises {
     /// Looks at a container that begins to run.
     pub fn container_started(&mut self, task: &Task, node: NodeId, now: Duration, state: &State) -> Kept {
         a_task_is_started_once::check(&self.containers, task)?;
-        no_two_tasks_of_a_slot_run::check_containers(&self.containers, task, node, now, state)?;
         no_host_port_twice::check_containers(&self.containers, task, node)?;
-        no_number_twice::check_containers(&self.containers, task, state)?;
-        reservations_fit::check_containers(&self.containers, task, node, state)?;
+        if !a_task_is_started_once::is_restart(task) {
+            no_two_tasks_of_a_slot_run::check_containers(&self.containers, task, node, now, state)?;
+            no_number_twice::check_containers(&self.containers, task, state)?;
+            reservations_fit::check_containers(&self.containers, task, node, state)?;
+        }
         generic_resources_are_owned_once::check_containers(&self.containers, task, node)?;
         volumes_have_one_writer::check(&self.containers, task, node)?;
         self.disks.start(task, node)?;

@@ -42,7 +42,7 @@ pub(super) fn check_containers(containers: &Containers, task: &Task, state: &Sta
     if !is_counted(task) {
         return Ok(());
     }
-    let others = containers.running().filter(|running| running.task.id != task.id);
+    let others = containers.first_runs().filter(|running| running.task.id != task.id);
     for running in others.filter(|running| is_counted(&running.task)) {
         let has = |address: &&NetworkAddress| running.task.addresses.contains(address);
         // What it was connected to since is not what it was started with.

@@ -62,7 +62,7 @@ pub(super) fn check_containers(
     state: &State,
 ) -> Kept {
     let same_slot = |other: &Task| (other.service, other.slot) == (task.service, task.slot);
-    for running in containers.running().filter(|running| same_slot(&running.task)) {
+    for running in containers.first_runs().filter(|running| same_slot(&running.task)) {
         let other = &running.task;
         let ((older, on), newer) = match is_before(other, task) {
             true => ((other, running.node), task),

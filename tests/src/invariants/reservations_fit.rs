@@ -40,7 +40,7 @@ pub(super) fn check(step: &Step<'_>) -> Kept {
 
 /// Looks at a container that is about to run on a node.
 pub(super) fn check_containers(containers: &Containers, task: &Task, node: NodeId, state: &State) -> Kept {
-    let others = containers.running().filter(|running| running.node == node).map(|running| &running.task);
+    let others = containers.first_runs().filter(|running| running.node == node).map(|running| &running.task);
     let reserved = sum(others.chain([task]));
     match has(state, node).is_some_and(|there| exceeds(reserved, there)) {
         true => {

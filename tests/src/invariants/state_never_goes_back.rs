@@ -3,8 +3,8 @@
 //!
 //! Seen red: with an agent that begins a task anew whose start was cut short (`TaskMachine::recover`).
 
-use super::{Broken, Kept, Step, named};
-use proto::model::{Task, TaskState};
+use super::{Broken, Kept, Step, a_task_is_started_once::is_restart, named};
+use proto::model::{DesiredState, Task, TaskState};
 use std::sync::Arc;
 
 const PROMISE: &str = "state_never_goes_back";
@@ -68,6 +68,10 @@ fn forward(before: &Task, after: &Task) -> Kept {
 /// Looks at what a node records of a task.
 pub fn on_a_node(before: &Task, after: &Task) -> Kept {
     let (from, to) = (before.status.state, after.status.state);
+    let is_wanted = (before.desired, after.desired) == (DesiredState::Running, DesiredState::Running);
+    if from.is_terminal() && to == TaskState::Starting && is_wanted && is_restart(after) {
+        return Ok(());
+    }
     let ends_twice = from.is_terminal() && to != from;
     match to < from || after.desired < before.desired || ends_twice {
         true => Err(Broken::new(PROMISE, format!("on its node {}; before {}", named(after), named(before)))),

@@ -139,6 +139,11 @@ impl World {
         outcome: Outcome,
     ) {
         let Some(daemon) = self.hosts[host].daemon.as_ref() else { return };
+        // The executor never delivers an exit during the task's next run.
+        let has_exited = matches!(self.hosts[host].containers.get(&task), Some(Container::Ended(_)));
+        if matches!(outcome, Outcome::Exited(_)) && !has_exited {
+            return;
+        }
         let newest = daemon.orders.get(&task).map(|order| order.number());
         if self.hosts[host].incarnation == incarnation && order.is_none_or(|order| Some(order) == newest) {
             self.tell_agent(host, Event::Step { task, outcome });
@@ -146,6 +151,10 @@ impl World {
     }
 
     fn prepare(&mut self, host: HostNo, task: &Task) {
+        // A restart in place replaces the container that has ended.
+        self.hosts[host]
+            .containers
+            .retain(|id, container| *id != task.id || *container == Container::Running);
         let order = Some(self.order(host, task.id, Order::Preparing));
         let behaviour = Behaviour::of(&task.spec.task.container.image);
         let delay = self.rng.millis(5, if behaviour == Behaviour::Large { 6000 } else { 800 });

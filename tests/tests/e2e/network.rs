@@ -2,6 +2,10 @@
 //! addresses that follow the tasks, and nobody else does.
 
 use anyhow::{Result, ensure};
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use std::{collections::BTreeSet, thread};
 use tests::cluster::{SOON, TestCluster};
 
@@ -163,6 +167,28 @@ fn a_node_that_starts_while_all_managers_are_away_knows_the_names_it_knew() -> R
     ensure!((from.resolve("web")?, from.resolve("tasks.web")?) == known);
     cluster.shoal(&["service", "scale", "web=1"])?;
     cluster.wait_until("what is new is known", SOON, || Ok(from.resolve("tasks.web")?.len() == 2))?;
+    cluster.finish()
+}
+
+#[test]
+fn a_task_that_crashes_without_a_manager_is_restarted_at_its_address_and_kept() -> Result<()> {
+    let cluster = prepare(TestCluster::start(1, 2)?)?;
+    cluster.shoal(&["network", "create", "front"])?;
+    web(&cluster, &["--name", "web", "--network", "front", "--constraint", "node.hostname==w1"])?;
+    client(&cluster, "there", &["--network", "front", "--constraint", "node.hostname==w2"])?;
+    let (from, before) = (cluster.container("there")?, cluster.container("web")?);
+    cluster.on(cluster.node("m1").kill())?;
+    kill(Pid::from_raw(before.pid), Signal::SIGKILL)?;
+    cluster.wait_until("the task has exited", SOON, || Ok(cluster.containers_running("w1")? == 0))?;
+    cluster.wait_until("it responds again", 2 * SOON, || Ok(from.http("http://web:8080/").is_ok()))?;
+    cluster.on(cluster.node("m1").start())?;
+    cluster.wait_until("the restart is shown", SOON, || {
+        let tasks = cluster.shoal(&["service", "ps", "--no-trunc", "web"]);
+        Ok(tasks.is_ok_and(|tasks| tasks.contains("restarted without a manager")))
+    })?;
+    let after = cluster.container("web")?;
+    ensure!(after.task == before.task, "the task was replaced");
+    ensure!(!after.resolve("there")?.is_empty());
     cluster.finish()
 }
 

@@ -111,6 +111,24 @@ fn an_agent_that_restarts_while_the_managers_are_gone_keeps_its_containers() -> 
 }
 
 #[test]
+fn a_node_that_reboots_while_the_managers_are_gone_restarts_its_tasks_and_keeps_them() -> Result<(), Failure>
+{
+    let (mut world, web) = with_web(3, 1)?;
+    let ids = |world: &World| world.running(web).iter().map(|task| task.id).collect::<Vec<_>>();
+    let before = ids(&world);
+    world.kill_managers();
+    world.power_off(0);
+    world.power_back(0);
+    world.run_for(Duration::from_secs(60))?;
+    assert_eq!(world.containers_of(web), 3);
+    world.start_managers();
+    world.calm_down();
+    world.converge()?;
+    assert_eq!(ids(&world), before);
+    Ok(())
+}
+
+#[test]
 fn an_update_that_another_one_overtakes_leaves_nothing_behind() -> Result<(), Failure> {
     let (mut world, web) = with_web(3, 3)?;
     set_image(&mut world, web, "large:2")?;

@@ -122,6 +122,13 @@ impl ContainerDir {
         self.remove_volatile_marker()
     }
 
+    /// Replaces the writable layer with an empty one.
+    pub(crate) fn clear_writable_layer(&self) -> io::Result<()> {
+        remove_tree(&self.upper())?;
+        remove_tree(&self.work())?;
+        self.create_missing()
+    }
+
     /// Removes the marker of a `volatile` mount, with which overlayfs rejects the next mount.
     pub(crate) fn remove_volatile_marker(&self) -> io::Result<()> {
         remove_tree(&self.work().join("work/incompat"))

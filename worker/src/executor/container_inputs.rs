@@ -49,18 +49,18 @@ pub(super) struct ContainerInputs {
 }
 
 impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
-    /// Returns the image that a standalone container was created from, or else finds or pulls the task's image. That of an
+    /// Returns the image that a standalone container or a restarted task holds, or else finds or pulls it. That of an
     /// edge proxy is empty.
     pub(super) async fn image_source(&self) -> Result<ImageSource, PrepareError> {
         if self.task.spec.task.edge {
             return Ok(ImageSource::Pinned(Box::default()));
         }
-        if is_own(self.task) {
+        if is_own(self.task) || self.is_restart() {
             if let Some(held) = self.held_image().await? {
                 return Ok(ImageSource::Pinned(Box::new(PinnedImage::new(held.hold, held.config))));
             }
             // Its writable layer does not fit whichever image has the tag now.
-            if self.node.runtime.dir(self.task.id).path().exists() {
+            if is_own(self.task) && self.node.runtime.dir(self.task.id).path().exists() {
                 return Err(PrepareError::ImageGone);
             }
         }

@@ -210,6 +210,11 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         tasks.is_ok_and(|tasks| tasks.iter().any(|earlier| disk::is_restart_of(self.task, earlier)))
     }
 
+    /// Whether a service's task is restarted in place, which must work without a manager.
+    pub(super) fn is_restart(&self) -> bool {
+        self.task.status.state.is_terminal()
+    }
+
     /// Fails if a volume that holds the task's data would be recreated empty.
     fn check_required_volumes(&self) -> Result<(), PrepareError> {
         let vanished = self.task.required_volumes.iter().find(|name| self.node.volumes.has_vanished(name));
@@ -222,7 +227,8 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         // The managers may not have known yet when they chose the node. A standalone container was checked at its creation,
         // and a proxy needs no image.
         let is_edge = self.task.spec.task.edge;
-        self.check_disk_pressure(is_own(self.task) || is_edge || self.restarts_under_pressure().await)?;
+        let is_exempt = is_own(self.task) || is_edge || self.is_restart();
+        self.check_disk_pressure(is_exempt || self.restarts_under_pressure().await)?;
         let users = self.users()?;
         let standalone = self.standalone_inputs(users.is_some()).await?;
         let standalone = standalone.as_ref();
@@ -240,7 +246,11 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         let (mut has, connection) =
             both(self.cancel, inputs, self.connect(users.clone(), standalone)).await?;
         self.go_on()?;
-        let project_mounts = self.project_mounts((has.identity.uid, has.identity.gid)).await?;
+        let project_mounts = match self.is_restart() {
+            // The first run has filled the volumes.
+            true => Vec::new(),
+            false => self.project_mounts((has.identity.uid, has.identity.gid)).await?,
+        };
         let (id, attachment) = (self.task.id, connection.as_ref().and_then(|it| it.attachment.clone()));
         has.of_node.disk_weights.extend(disk_weights);
         let effective = standalone.map(|it| it.complete(self.task, &self.node.runtime.dir(id), &mut has));
@@ -301,7 +311,11 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             users,
             is_build: false,
             is_edge,
-            persistence: standalone.map_or(Persistence::SingleRun, |it| it.persistence),
+            persistence: match standalone {
+                Some(standalone) => standalone.persistence,
+                None if self.is_restart() => Persistence::LogsOnly,
+                None => Persistence::SingleRun,
+            },
         };
         let stdin = match container.stdin_open {
             true if self.task.spec.is_one_off() => Stdin::Once,

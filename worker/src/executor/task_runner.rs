@@ -174,6 +174,10 @@ impl TaskRunner {
         {
             return self.fail("cannot reset container for its next run", &error).await;
         }
+        if task.status.state.is_terminal() {
+            info!(task = %self.id, "no manager is reachable; restarting task in place");
+            self.node.log_senders.finish(self.id).await;
+        }
         let cancel = CancellationToken::new();
         let (outcomes, id) = (self.outcomes.clone(), self.id);
         // Only for people: one that finds no room is made up for by the next.

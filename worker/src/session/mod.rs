@@ -50,7 +50,7 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
-use tonic::{Status, Streaming, transport::Channel};
+use tonic::{Code, Status, Streaming, transport::Channel};
 use tracing::{Instrument, debug, info, info_span, warn};
 use worker_core::{
     agent::{Event, Report},
@@ -201,6 +201,9 @@ impl Sessions {
                 Err(error) => {
                     if let SessionError::Refused(refusal) = &error {
                         self.connector.on_refusal(refusal);
+                        if matches!(refusal.code(), Code::PermissionDenied | Code::Unauthenticated) {
+                            let _ = self.incoming.send(Incoming::Told(Event::SessionDenied)).await;
+                        }
                     }
                     warn!(error = %Chain(&error), "no session with the managers");
                 }

@@ -97,7 +97,17 @@ fn cause(own: &[&Task]) -> String {
         let errors = unrecovered.filter_map(|task| Some((task.created_at, &task.status.as_ref()?.error)));
         errors.filter(|(_, error)| !error.is_empty()).max().map(|(_, error)| error.clone())
     };
-    wanted().map(task_reason).find(|reason| !reason.is_empty()).or_else(last_error).unwrap_or_default()
+    // The error of a task that serves is the cause of an earlier restart.
+    let serves = |task: &Task| {
+        let health = task.status.as_ref().and_then(|status| status.health.as_ref());
+        task_state(task) == TaskState::Running && health.is_none_or(|health| health.ready)
+    };
+    wanted()
+        .filter(|task| !serves(task))
+        .map(task_reason)
+        .find(|reason| !reason.is_empty())
+        .or_else(last_error)
+        .unwrap_or_default()
 }
 
 pub(crate) fn rollouts(observed: &Observed) -> Check {

@@ -76,6 +76,8 @@ pub enum Event {
     },
     /// The session is over; nothing of it arrives any more.
     SessionDown,
+    /// A manager is reachable, but denied this node a session, as after its removal.
+    SessionDenied,
     /// A manager says what it wants.
     Assigned(Assignments),
     /// A manager has recorded a report.
@@ -175,7 +177,7 @@ pub enum Action {
     /// Keep this over a restart.
     Persist(LedgerChange),
     /// Make the task's image, volumes and network ready, removing what an earlier try left behind.
-    /// Leads to `Prepared` or `Failed`.
+    /// Leads to `Prepared` or `Failed`. A task with a terminal status is prepared for a restart in place.
     Prepare(Box<Task>),
     /// Start its container. Leads to `Started`, then `Exited`; or to `Failed`.
     Start(TaskId),

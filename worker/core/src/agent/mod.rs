@@ -3,13 +3,13 @@
 //! It is told [`Event`]s and answers with [`Action`]s; the daemon and the simulation both drive it.
 //!
 //! * What it was assigned goes on while the managers are away.
-//! * A container is started at most once for a task. That it is about to be started is durable before
-//!   it is; a restarted agent finds the container, finds how it ended, or reports the task failed.
+//! * A task is started once, unless it exits while no manager is reachable: see `restarts`. Each start is recorded
+//!   first; a restarted agent finds the container, finds how it ended, or reports the task failed.
 //! * It is not started while another task here holds a port of its, or ends and still writes to a volume of its.
 //! * A task with data on this node is only started during a session, because its volumes may have been restored elsewhere.
 //! * It counts as running once it listens on the ports that its service publishes, and is stopped only
 //!   when the connections it has are answered; for neither it is waited for ever.
-//! * Observed states only move forward, over restarts too.
+//! * Observed states only move forward within a run, also across restarts of the agent.
 //! * Each status is reported until it is acknowledged, and only the newest of a task.
 //! * A task that the managers don't name any more is stopped and removed; one that runs not before they have had some time to
 //!   remember, if their cluster was founded anew. One that ended is kept, with
@@ -20,6 +20,7 @@
 mod message;
 mod ports;
 mod reports;
+mod restarts;
 mod task_machine;
 #[cfg(test)]
 mod tests;
@@ -39,6 +40,7 @@ use proto::model::{
     DesiredState, ServiceSpec, SparseBox, Task, TaskConnection, TaskId, TaskState, TaskStatus,
 };
 use reports::Reports;
+use restarts::{CONTACT_TIMEOUT, STARTUP_TIMEOUT};
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
     sync::Arc,
@@ -57,6 +59,10 @@ pub struct Agent {
     hold_until: Option<Duration>,
     /// Set once the node leaves; it then accepts no more assignments.
     leaving: bool,
+    /// When the managers count as unreachable, unless a session delivers assignments first.
+    contact_deadline: Option<Duration>,
+    /// Whether a task was restarted since the session's first assignments.
+    has_restarted: bool,
 }
 
 impl Agent {
@@ -73,7 +79,8 @@ impl Agent {
         mut found: BTreeMap<TaskId, RecoveredContainer>,
         now: Now,
     ) -> (Self, Vec<Action>) {
-        let mut agent = Self::new();
+        let mut agent =
+            Self { contact_deadline: Some(now.elapsed.saturating_add(STARTUP_TIMEOUT)), ..Self::new() };
         let mut changes = Changes::default();
         for task in ledger {
             let found = found.remove(&task.id).unwrap_or(RecoveredContainer::Absent);
@@ -99,16 +106,27 @@ impl Agent {
                 self.reports.resend();
             }
             Event::Hold { span } => self.hold_until = Some(now.elapsed.saturating_add(span)),
-            Event::SessionDown => self.session = None,
+            Event::SessionDown => {
+                self.contact_deadline =
+                    self.isolated_at().or(Some(now.elapsed.saturating_add(CONTACT_TIMEOUT)));
+                self.session = None;
+            }
+            Event::SessionDenied => self.contact_deadline = Some(now.elapsed.saturating_add(STARTUP_TIMEOUT)),
             Event::Assigned(assignments) => {
                 resync = !self.assigned(assignments, now, &mut held, &mut changes);
             }
-            Event::Acked { sequence } => self.reports.acked(sequence),
+            Event::Acked { sequence } => {
+                let recorded = self.reports.acked(sequence);
+                self.leave_to_managers(recorded, &mut changes);
+                // The report may have had the exit of a task that runs again. Only full assignments show that.
+                resync = std::mem::take(&mut self.has_restarted);
+            }
             Event::Step { task, outcome } => self.observe(task, outcome, now, &mut changes),
             Event::Wished(wish) => self.wished(wish, &mut changes),
             Event::Tick => {
-                let due =
-                    |held: &TaskMachine| held.deadline().is_some_and(|deadline| deadline <= now.elapsed);
+                let due = |held: &TaskMachine| {
+                    self.deadline_of(held).is_some_and(|deadline| deadline <= now.elapsed)
+                };
                 self.tasks.values().filter(|held| due(held)).for_each(|held| changes.before(held));
                 if self.hold_until.take_if(|until| *until <= now.elapsed).is_some() {
                     // Without a session the next one brings it.
@@ -135,7 +153,21 @@ impl Agent {
     /// When [`Event::Tick`] is to be told next, if nothing else happens before; in the past if at once.
     pub fn deadline(&self) -> Option<Duration> {
         let report = self.session.filter(|session| session.is_synced()).and_then(|_| self.reports.deadline());
-        self.tasks.values().filter_map(TaskMachine::deadline).chain(report).chain(self.hold_until).min()
+        self.tasks
+            .values()
+            .filter_map(|held| self.deadline_of(held))
+            .chain(report)
+            .chain(self.hold_until)
+            .min()
+    }
+
+    fn deadline_of(&self, held: &TaskMachine) -> Option<Duration> {
+        held.deadline().or_else(|| Some(held.restart_due()?.max(self.isolated_at()?)))
+    }
+
+    /// Returns from when the managers count as unreachable; `None` while they owe no response.
+    fn isolated_at(&self) -> Option<Duration> {
+        self.contact_deadline.or_else(|| Some(self.reports.unacked_since()?.saturating_add(CONTACT_TIMEOUT)))
     }
 
     /// The status observed of each task held, with what is desired of it.
@@ -181,6 +213,14 @@ impl Agent {
             Verdict::Apply => {}
             Verdict::Ignore => return true,
             Verdict::Resync => return false,
+        }
+        if self.contact_deadline.take().is_some() {
+            // These assignments have the outcome of every earlier report.
+            self.has_restarted = false;
+        }
+        if assignments.put.iter().any(|task| !self.tasks.contains_key(&task.id)) {
+            // A new task may have the address or the ports of one whose exit is committed but not yet acknowledged.
+            self.leave_to_managers(self.tasks.keys().copied().collect(), changes);
         }
         if assignments.full {
             let named: BTreeSet<_> = assignments.put.iter().map(|task| task.id).collect();
@@ -263,6 +303,15 @@ impl Agent {
         }
     }
 
+    fn leave_to_managers(&mut self, tasks: Vec<TaskId>, changes: &mut Changes) {
+        for id in tasks {
+            if let Some(held) = self.tasks.get_mut(&id).filter(|held| held.is_restartable()) {
+                changes.before(held);
+                held.leave_to_managers();
+            }
+        }
+    }
+
     fn observe(&mut self, id: TaskId, outcome: Outcome, now: Now, changes: &mut Changes) {
         if let Some(held) = self.tasks.get_mut(&id) {
             changes.before(held);
@@ -276,11 +325,21 @@ impl Agent {
         let mut actions = Vec::new();
         let mut released = ports::released(&self.tasks, changes.0.keys());
         released.extend(writers::released(&self.tasks, changes.0.keys()));
+        if changes.0.keys().any(|id| self.tasks.get(id).is_some_and(TaskMachine::has_ended)) {
+            released.extend(self.tasks.values().filter(|held| held.is_new()));
+        }
         released.into_iter().for_each(|held| changes.before(held));
         let is_synced = self.session.is_some_and(Sequence::is_synced);
+        let is_isolated = self.isolated_at().is_some_and(|at| at <= now.elapsed);
+        let mut superseded = None;
         for (id, before) in changes.0 {
             let awaited = writers::awaited(&self.tasks, id)
                 .or_else(|| ports::awaited(&self.tasks, id))
+                .or_else(|| {
+                    let new = self.tasks.get(&id).filter(|held| held.is_new())?;
+                    let old = superseded.get_or_insert_with(|| self.superseded());
+                    restarts::awaited(new.task(), old.iter().filter_map(|id| self.tasks.get(id)))
+                })
                 .or_else(|| writers::unconfirmed(self.tasks.get(&id)?, is_synced));
             let Some(held) = self.tasks.get_mut(&id) else { continue };
             if held.is_removed() {
@@ -288,6 +347,9 @@ impl Agent {
                 persists.push(Action::Persist(LedgerChange::Remove(id)));
                 continue;
             }
+            let restart = held.proceed_with_restart(is_isolated, now);
+            self.has_restarted |= matches!(restart, Some(Action::Start(_)));
+            actions.extend(restart);
             match awaited {
                 Some(why) => held.wait_for_task(why),
                 None => held.proceed(now, &mut actions),
@@ -306,10 +368,14 @@ impl Agent {
         persists
     }
 
+    fn superseded(&self) -> Vec<TaskId> {
+        self.tasks.iter().filter(|(_, held)| held.is_superseded()).map(|(id, _)| *id).collect()
+    }
+
     fn report(&mut self, now: Now) -> Option<Report> {
         self.session.filter(|session| session.is_synced())?;
         let tasks = &self.tasks;
-        self.reports.due(now.elapsed, |id| tasks.get(&id).map(|held| held.status().clone()))
+        self.reports.due(now.elapsed, |id| tasks.get(&id).map(TaskMachine::reported_status))
     }
 }
 

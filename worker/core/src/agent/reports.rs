@@ -69,10 +69,16 @@ impl Reports {
         }
     }
 
-    /// Takes an acknowledgement, which is of whatever was sent first under that number. One of an older report says nothing about the
-    /// last one.
-    pub(super) fn acked(&mut self, sequence: u64) {
-        self.unacked = self.unacked.take().filter(|unacked| unacked.sequence != sequence);
+    /// Applies an acknowledgement, and returns the tasks whose newest status it covers. It refers to the first transmission
+    /// of its sequence number.
+    pub(super) fn acked(&mut self, sequence: u64) -> Vec<TaskId> {
+        let acked = self.unacked.take_if(|unacked| unacked.sequence == sequence);
+        acked.into_iter().flat_map(|acked| acked.tasks).filter(|task| !self.waiting.contains(task)).collect()
+    }
+
+    /// Returns when the unacknowledged report was first sent.
+    pub(super) fn unacked_since(&self) -> Option<Duration> {
+        self.unacked.as_ref().map(|unacked| unacked.sent_at)
     }
 
     /// Puts back what was sent and not acknowledged: the session it was sent in is over.
@@ -234,7 +240,7 @@ mod tests {
             unanswered.extend(due(&mut reports, at_ms).map(|(sequence, _)| sequence));
             // They write down one report after the other.
             if second % 12 == 11 {
-                unanswered.pop_front().into_iter().for_each(|sequence| reports.acked(sequence));
+                unanswered.pop_front().into_iter().for_each(|sequence| drop(reports.acked(sequence)));
             }
         }
         assert_eq!((reports.deadline(), unanswered.len()), (None, 0));

@@ -34,6 +34,10 @@ pub(super) enum Work {
         /// When its container is killed, if it has not ended.
         kill_at: Duration,
     },
+    /// It has ended, and is prepared for a restart in place.
+    RestartPrepared,
+    /// It has ended, and the preparation of its restart is being undone.
+    CancelingRestart,
     Removing,
     Removed,
 }
@@ -51,6 +55,8 @@ impl Work {
             | Self::Started { .. }
             | Self::Probing { .. }
             | Self::Connecting
+            | Self::RestartPrepared
+            | Self::CancelingRestart
             | Self::Removing
             | Self::Removed => None,
         }

@@ -12,7 +12,7 @@
 
 use super::task_machine::TaskMachine;
 use crate::volumes::{contested, writes};
-use proto::model::TaskId;
+use proto::model::{MountKind, Task, TaskId};
 use std::collections::BTreeMap;
 
 /// Whom a task has to wait for that would be started now, for people; `None` if for nobody.
@@ -31,6 +31,19 @@ pub(super) fn unconfirmed(held: &TaskMachine, is_synced: bool) -> Option<String>
     let has_data = || writes(held.task()) || !held.task().required_volumes.is_empty();
     (!is_synced && !held.is_own() && held.is_about_to_start() && has_data())
         .then(|| "waiting for a manager to confirm that its volumes have not moved".to_owned())
+}
+
+/// Whether a restart without a manager could add a second writer of the task's data. A volume may have been restored
+/// elsewhere, and a host path may be on shared storage that a replacement uses.
+pub(super) fn may_write_twice(task: &Task) -> bool {
+    let mut writable = task.spec.task.container.mounts.iter().filter(|mount| !mount.read_only);
+    writes(task)
+        || writable.any(|mount| match &mount.kind {
+            MountKind::Bind { .. } => true,
+            MountKind::Volume { name: Some(_), .. } => !task.required_volumes.is_empty(),
+            MountKind::Volume { name: None, options } => options.is_elsewhere(),
+            MountKind::Tmpfs { .. } => false,
+        })
 }
 
 /// The tasks that can perhaps be started now, as one of those touched has ended.

@@ -46,6 +46,10 @@ impl TaskHistory {
         let status = &task.status;
         let first = Known { service: task.service, state: status.state, oom_kills: status.oom_kills };
         let known = self.tasks.entry(task.id).or_insert(first);
+        if known.state.is_terminal() && status.state == TaskState::Starting {
+            // It was restarted in place.
+            *known = first;
+        }
         let kills = status.oom_kills.saturating_sub(known.oom_kills);
         let has_failed = status.state == TaskState::Failed && !known.state.is_terminal();
         known.state = known.state.max(status.state);

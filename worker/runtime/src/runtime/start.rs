@@ -73,6 +73,8 @@ pub struct ContainerStart {
 pub enum Persistence {
     /// The container is started once, and a failed start removes it.
     SingleRun,
+    /// It continues the logs of an earlier run, with an empty writable layer that is never synced.
+    LogsOnly,
     /// It can be started again, but its writable layer is never synced.
     Volatile,
     /// It can be started again, also after a power failure.
@@ -131,7 +133,9 @@ impl Runtime {
         let dir = self.dir(start.task);
         let pid = match start.persistence {
             Persistence::SingleRun => self.start_once(start, &dir, streams)?,
-            Persistence::Volatile | Persistence::Durable => self.start_in_place(start, &dir, streams)?,
+            Persistence::LogsOnly | Persistence::Volatile | Persistence::Durable => {
+                self.start_in_place(start, &dir, streams)?
+            }
         };
         debug!(task = %start.task, pid, "container started");
         Ok(Running::new(dir, pid, Recovery { cgroups: self.cgroups.clone(), cgroup }))
@@ -169,6 +173,9 @@ impl Runtime {
         dir.create_missing().map_err(failed)?;
         let _lock = dir.lock().map_err(failed)?;
         self.reset_locked(start.task, dir).map_err(|error| StartError::Reset(Box::new(error)))?;
+        if start.persistence == Persistence::LogsOnly {
+            dir.clear_writable_layer().map_err(failed)?;
+        }
         let previous = RootLayout::read(dir).ok();
         if previous.as_ref().is_some_and(|previous| previous.users != start.users) {
             return Err(StartError::UsersChanged);

@@ -3,6 +3,7 @@
 mod connecting;
 mod own;
 mod probing;
+mod restarting;
 mod serving;
 
 use super::{Action, Now, Outcome, RecoveredContainer, work::Work};
@@ -15,6 +16,7 @@ use proto::model::{
     DesiredState, ExitStatus, StatusMessage, Task, TaskId, TaskReason, TaskState, TaskStatus,
     container::STOP_GRACE_PERIOD,
 };
+use restarting::Restarting;
 use std::time::Duration;
 
 /// How long after a kill without effect the next one is sent. A process that is stuck in the kernel
@@ -39,6 +41,7 @@ pub(super) struct TaskMachine {
     /// When its container is to be connected again as wanted, after that has failed.
     connect_at: Option<Duration>,
     probing: Probing,
+    restarting: Restarting,
     /// The stop timeout that a user requested for this run, instead of the spec's.
     grace: Option<Duration>,
 }
@@ -66,6 +69,7 @@ impl TaskMachine {
             named,
             connect_at,
             probing,
+            restarting: Restarting::default(),
             grace: None,
         }
     }
@@ -79,6 +83,7 @@ impl TaskMachine {
         if started {
             held.fail("the node has no record of this previously started task: its data was lost", now);
         }
+        held.leave_to_managers();
         held
     }
 
@@ -91,6 +96,7 @@ impl TaskMachine {
             held.recover_own(&found, now);
         }
         if held.has_ended() {
+            held.schedule_restart(now);
             return held;
         }
         match found {
@@ -129,6 +135,11 @@ impl TaskMachine {
     /// Whether it is over.
     pub(super) fn has_ended(&self) -> bool {
         self.state().is_terminal()
+    }
+
+    /// Whether it is wanted, and its preparation has not begun.
+    pub(super) fn is_new(&self) -> bool {
+        self.state() <= TaskState::Assigned && self.task.desired <= DesiredState::Running && !self.is_own()
     }
 
     /// Whether a container of it may run.
@@ -191,6 +202,7 @@ impl TaskMachine {
         self.update_connections(told);
         self.task.version = self.task.version.max(told.version);
         self.task.desired = self.task.desired.max(told.desired);
+        self.reconcile_restart(told.status.state);
         // What an orphaned task held belongs to others by now, so it must not run.
         if told.status.state == TaskState::Orphaned {
             self.task.desired = self.task.desired.max(DesiredState::Shutdown);
@@ -211,7 +223,7 @@ impl TaskMachine {
                 self.work = if self.kept { Work::Nothing } else { Work::Removed };
             }
             Outcome::Removed => {}
-            _ if self.state().is_terminal() => {}
+            _ if self.has_ended() => self.observe_restart(&outcome, now),
             Outcome::Connected { version } => self.connected(version),
             Outcome::NotConnected { error } => self.not_connected(error, now),
             Outcome::Progress { message, reason } if self.work == Work::Preparing => {
@@ -360,6 +372,7 @@ impl TaskMachine {
         self.work = Work::Nothing;
         self.advance(TaskState::Running, message, now);
         self.task.status.pid = Some(pid);
+        self.restarting.running_since = Some(now.elapsed);
     }
 
     fn exited(&mut self, exit: ExitStatus, now: Now) {
@@ -377,6 +390,7 @@ impl TaskMachine {
             // Of one that was stopped they explain nothing.
             self.task.status.last_lines.clear();
         }
+        self.schedule_restart(now);
     }
 
     fn fail(&mut self, error: &str, now: Now) {
@@ -384,9 +398,10 @@ impl TaskMachine {
         let to = after_failure(self.state());
         self.advance(to, to.as_str(), now);
         self.task.status.error = Some(error.into());
+        self.schedule_restart(now);
     }
 
-    /// Moves the state forward; it never goes back.
+    /// Moves the state forward; within a run it never goes back.
     fn advance(&mut self, to: TaskState, message: &str, now: Now) {
         let status = &mut self.task.status;
         if to > status.state {

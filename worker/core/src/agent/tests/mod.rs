@@ -4,6 +4,7 @@ mod connections;
 mod own;
 mod own_world;
 mod probes;
+mod restarts;
 mod world;
 mod writers;
 

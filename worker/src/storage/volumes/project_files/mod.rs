@@ -57,7 +57,9 @@ impl Seed {
     pub(crate) fn fill_anonymous(&self) -> Result<(), TransferError> {
         let Some((_, archive)) = &self.archive else { return Ok(()) };
         remove_tree(&self.data).map_err(disk_error(&self.data))?;
-        self.unpack(archive, &self.data).map(drop)
+        self.unpack(archive, &self.data)?;
+        // A restart without a manager uses these files, also after a power failure.
+        sync(&self.data).map_err(disk_error(&self.data))
     }
 
     /// Makes the archive the current version of a named volume, unless the volume holds data. Then removes the unchanged
