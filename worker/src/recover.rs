@@ -10,7 +10,11 @@ use proto::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use tracing::{error, info, warn};
-use worker_core::{agent::RecoveredContainer, own_task::is_own, tables::Tables};
+use worker_core::{
+    agent::{NODE_RESTARTED, RecoveredContainer},
+    own_task::is_own,
+    tables::Tables,
+};
 use worker_network::Adopted;
 use worker_runtime::{ExitRecord, Outcome, Running, Runtime, RuntimeError};
 
@@ -135,7 +139,7 @@ fn look(
         Ok(Some(
             worker_runtime::ContainerPresence::Exited(record)
             | worker_runtime::ContainerPresence::Lost(record),
-        )) => Some(ended(&record)),
+        )) => Some(ended(&record, runtime.dir(id).predates_boot())),
         Err(error) => {
             // One container that can't be understood must not keep the others from being looked after.
             error!(task = %id, error = %Chain(&error), "cannot recover container state");
@@ -145,9 +149,20 @@ fn look(
     }
 }
 
-fn ended(record: &ExitRecord) -> RecoveredContainer {
+fn ended(record: &ExitRecord, has_rebooted: bool) -> RecoveredContainer {
     match record.outcome {
+        Outcome::Exited { code, oom_killed } if has_rebooted => {
+            RecoveredContainer::ExitedBeforeBoot(ExitStatus { code, oom_killed })
+        }
         Outcome::Exited { code, oom_killed } => RecoveredContainer::Exited(ExitStatus { code, oom_killed }),
+        Outcome::SupervisorDied { .. } if has_rebooted => {
+            RecoveredContainer::Lost { reason: NODE_RESTARTED.to_owned() }
+        }
+        // The run directory survives a reboot if it is on a disk.
+        Outcome::SupervisorDied { ref last_words } if last_words.is_empty() => {
+            let reason = format!("{NODE_RESTARTED}, or its shim was killed while the daemon was down");
+            RecoveredContainer::Lost { reason }
+        }
         Outcome::NotStarted { .. } | Outcome::SupervisorDied { .. } => {
             RecoveredContainer::Lost { reason: record.error().unwrap_or_default() }
         }

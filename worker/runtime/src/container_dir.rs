@@ -93,6 +93,11 @@ impl ContainerDir {
         !self.shim_config().exists() && self.root_layout().exists()
     }
 
+    /// Whether the node has rebooted since the container's last start: its spec was in memory, and only the link remains.
+    pub fn predates_boot(&self) -> bool {
+        self.config().is_symlink() && !self.config().exists()
+    }
+
     /// Whether the container has exited or awaits its start.
     pub(crate) fn is_stopped(&self) -> bool {
         self.exit_record().exists() || self.awaits_start()

@@ -251,6 +251,9 @@ pub struct Report {
     pub tasks: Vec<(TaskId, TaskStatus)>,
 }
 
+/// The error of a task that did not survive a reboot.
+pub const NODE_RESTARTED: &str = "its node restarted or lost power";
+
 /// What a restarted agent finds of a task's container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RecoveredContainer {
@@ -263,6 +266,8 @@ pub enum RecoveredContainer {
     },
     /// It ran and ended, and what it held on the node is given back.
     Exited(ExitStatus),
+    /// Like [`Exited`](Self::Exited), and the node has rebooted since.
+    ExitedBeforeBoot(ExitStatus),
     /// It is gone and nobody knows how it ended; what it held on the node is given back.
     Lost {
         /// What is known, for people.

@@ -28,7 +28,8 @@ mod work;
 mod writers;
 
 pub use message::{
-    Action, Assignments, Event, LedgerChange, LocalCommand, Now, Outcome, RecoveredContainer, Report,
+    Action, Assignments, Event, LedgerChange, LocalCommand, NODE_RESTARTED, Now, Outcome, RecoveredContainer,
+    Report,
 };
 pub use reports::{REPORT_INTERVAL, REPORT_TASKS_MAX};
 

@@ -6,7 +6,7 @@ mod probing;
 mod restarting;
 mod serving;
 
-use super::{Action, Now, Outcome, RecoveredContainer, work::Work};
+use super::{Action, NODE_RESTARTED, Now, Outcome, RecoveredContainer, work::Work};
 use crate::{
     listeners,
     task::{Step, after_exit, after_failure, next_step},
@@ -108,7 +108,17 @@ impl TaskMachine {
                 }
             }
             RecoveredContainer::Exited(exit) => held.exited(exit, now),
+            RecoveredContainer::ExitedBeforeBoot(exit) => {
+                held.exited(exit, now);
+                if let Some(error) = &mut held.task.status.error {
+                    *error = format!("its node restarted: {error}").into();
+                }
+            }
             RecoveredContainer::Lost { reason } => held.fail(&reason, now),
+            // The container's directory had not reached the disk.
+            RecoveredContainer::Absent if held.state() == TaskState::Running => {
+                held.fail(NODE_RESTARTED, now)
+            }
             RecoveredContainer::Absent if held.state() >= TaskState::Starting => {
                 held.fail(
                     "the daemon exited while starting the container, and the container does not exist",

@@ -47,7 +47,9 @@ impl TaskMachine {
                 self.probing.has_probes = *has_probes;
                 self.own_started(*pid, now);
             }
-            RecoveredContainer::Exited(_) => self.advance(TaskState::Running, "started", now),
+            RecoveredContainer::Exited(_) | RecoveredContainer::ExitedBeforeBoot(_) => {
+                self.advance(TaskState::Running, "started", now)
+            }
             // Its ports and addresses may have been reserved only in memory, so the start cannot continue.
             RecoveredContainer::Absent if self.task.desired == DesiredState::Running => {
                 self.fail("the daemon exited while starting the container", now);

@@ -348,6 +348,19 @@ fn a_restarted_agent_carries_on_with_what_it_finds() {
 }
 
 #[test]
+fn a_task_that_a_reboot_ended_names_the_restart() {
+    let stopped = RecoveredContainer::ExitedBeforeBoot(ExitStatus { code: 143, oom_killed: false });
+    for (found, error) in [
+        (stopped, "its node restarted: killed by SIGTERM (exit code 143)"),
+        (RecoveredContainer::Absent, "its node restarted or lost power"),
+    ] {
+        let found = BTreeMap::from([(id(1), found)]);
+        let (agent, _) = Agent::recover(vec![kept(TaskState::Running)], &BTreeSet::new(), found, at(0));
+        assert_eq!(status(&agent, 1).error.as_deref(), Some(error));
+    }
+}
+
+#[test]
 fn a_restarted_agent_prepares_again_without_going_back() {
     let (mut agent, actions) =
         Agent::recover(vec![kept(TaskState::Ready)], &BTreeSet::new(), BTreeMap::new(), at(0));
