@@ -2,7 +2,7 @@
 
 use rustls::{AlertDescription, CertificateError, Error, pki_types::UnixTime};
 use std::{
-    io,
+    io, iter,
     pin::Pin,
     task::{Context, Poll, ready},
 };
@@ -20,27 +20,48 @@ const OTHER_TIME: &str = "the peer rejected this host's certificate as expired o
  correct the wrong clock; if both are right, the context was unused for too long and must be recreated \
  with a new token";
 
+/// A peer's certificate is outside its validity period by this host's clock.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error(
+    "by this host's clock, the peer's certificate {} {} hours: compare `date` on both hosts and correct the wrong clock",
+    if self.time < self.bound { "only becomes valid in" } else { "has been expired for" },
+    self.time.abs_diff(self.bound).div_ceil(3600)
+)]
+pub struct ClockSkew {
+    /// The Unix time of the handshake, in seconds.
+    time: u64,
+    /// The nearer end of the validity period.
+    bound: u64,
+}
+
+impl ClockSkew {
+    /// Finds it among the causes of a failed connection.
+    pub fn find(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
+        iter::successors(Some(error), |&error| error.source())
+            .find_map(|error| error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref().copied())
+    }
+
+    /// Whether this host's clock would still reject the certificate.
+    pub fn persists(&self) -> bool {
+        (UnixTime::now().as_secs() < self.bound) == (self.time < self.bound)
+    }
+}
+
 /// The dialling end of a connection. With TLS 1.3 it learns that its certificate was refused only when it reads.
 pub(crate) struct Explained(pub TlsStream<TcpStream>);
 
 /// Says what an error of TLS means, where that is not plain.
 pub(crate) fn explain(error: io::Error) -> io::Error {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
-    let other_time = |happens: &str, apart: u64| {
-        let text = format!(
-            "by this host's clock, the peer's certificate {happens} {} hours: compare `date` on both \
-             hosts and correct the wrong clock",
-            apart.div_ceil(3600)
-        );
-        io::Error::new(error.kind(), text)
+    let other_time = |time: &UnixTime, bound: &UnixTime| {
+        io::Error::new(error.kind(), ClockSkew { time: time.as_secs(), bound: bound.as_secs() })
     };
-    let between = |earlier: &UnixTime, later: &UnixTime| later.as_secs().saturating_sub(earlier.as_secs());
     match cause {
         Some(Error::InvalidCertificate(CertificateError::NotValidYetContext { time, not_before })) => {
-            other_time("only becomes valid in", between(time, not_before))
+            other_time(time, not_before)
         }
         Some(Error::InvalidCertificate(CertificateError::ExpiredContext { time, not_after })) => {
-            other_time("has been expired for", between(not_after, time))
+            other_time(time, not_after)
         }
         Some(Error::AlertReceived(AlertDescription::CertificateExpired)) => {
             io::Error::new(error.kind(), OTHER_TIME)

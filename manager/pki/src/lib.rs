@@ -30,6 +30,7 @@ pub mod transport;
 pub use authority::Authority;
 pub use bind::bind;
 pub use connection_limit::{ConnectionLimit, Permit, site};
+pub use explained::ClockSkew;
 pub use handshakes::Handshakes;
 pub use identity::{Identity, NodeIdentity, PersonIdentity, certificate_in_words, validity};
 pub use issue::{Issue, IssueToPerson, Wanted};

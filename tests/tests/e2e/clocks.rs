@@ -108,6 +108,15 @@ fn a_node_whose_clock_is_wrong_is_told_so_when_it_joins() -> Result<()> {
     cluster.set_clock("w1", Some(Wrong::Behind(50 * MINUTE)))?;
     cluster.shoal_on("w1", &join)?;
     all_take_part(&cluster, "m1")?;
+
+    cluster.on(cluster.node("w1").kill())?;
+    cluster.set_clock("w1", Some(Wrong::Behind(2 * DAY)))?;
+    cluster.on(cluster.node("w1").start())?;
+    cluster.wait_until("`info` names the clock", SOON, || {
+        Ok(cluster.shoal_on("w1", &["info"])?.contains("correct the wrong clock"))
+    })?;
+    cluster.set_clock("w1", None)?;
+    all_take_part(&cluster, "m1")?;
     cluster.finish()
 }
 

@@ -10,7 +10,7 @@ use crate::{
 use contact_failures::ContactFailures;
 use dial_order::{DialOrders, Purpose};
 use futures::{FutureExt, future::BoxFuture};
-use pki::{Credentials, Peer};
+use pki::{ClockSkew, Credentials, Peer};
 use proto::{model::Role, wire::CertificateValidity};
 use std::sync::{
     Arc, Mutex, MutexGuard, PoisonError,
@@ -43,6 +43,8 @@ struct Refusals {
     session: Option<String>,
     /// A place in their group to its manager.
     place: Option<String>,
+    /// This node's own rejection of a manager's certificate.
+    clock: Option<ClockSkew>,
 }
 
 /// The managers a node knows. Clones share them.
@@ -195,6 +197,9 @@ impl Managers {
         }
         let addrs = self.addrs();
         self.silence().is_from_all(addrs.len()).then(|| {
+            if let Some(skew) = self.refusals().clock.filter(ClockSkew::persists) {
+                return format!("cannot connect to a manager ({}): {skew}", addrs.join(", "));
+            }
             let reason = match &self.refusals().session {
                 Some(refusal) => format!("one responded: {refusal}"),
                 None => "see the daemon log for the cause".to_owned(),
@@ -331,6 +336,9 @@ impl Connector for Managers {
     }
 
     fn on_refusal(&self, refusal: &Status) {
+        if let Some(skew) = ClockSkew::find(refusal) {
+            self.refusals().clock = Some(skew);
+        }
         // Who can't be reached, or has no leader, says nothing of this node.
         if !matches!(
             refusal.code(),
@@ -385,7 +393,7 @@ impl Connector for Managers {
         let in_group = managers.iter().any(|peer| peer.node == node);
         {
             let mut refusals = self.refusals();
-            refusals.session = None;
+            (refusals.session, refusals.clock) = (None, None);
             if in_group {
                 refusals.place = None;
             }
