@@ -156,6 +156,7 @@ impl node_local_server::NodeLocal for LocalService {
         let mut description = worker::describe(config.labels.clone(), devices, None);
         description.hostname.clone_from(&self.node.config.hostname);
         description.volume_plugins = volumes::plugins(&self.node).await?;
+        description.addresses = proto::host_interfaces::addresses().map(|(_, address)| address).collect();
         let mut info = InfoResponse {
             debug: tracing::enabled!(tracing::Level::DEBUG),
             version: self.node.config.version.clone(),

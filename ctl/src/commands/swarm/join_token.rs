@@ -14,10 +14,11 @@ use crate::{
 use proto::{
     model::Problems,
     wire::{
-        CreateJoinTokenRequest, GetJoinTokensRequest, ListJoinTokensRequest, RevokeJoinTokenRequest, Role,
-        RotateJoinTokenRequest,
+        CreateJoinTokenRequest, GetJoinTokensRequest, InfoRequest, InfoResponse, ListJoinTokensRequest,
+        RevokeJoinTokenRequest, Role, RotateJoinTokenRequest,
     },
 };
+use std::net::SocketAddr;
 
 /// Shows, makes or revokes tokens.
 pub async fn run(session: &Session, args: JoinTokenArgs) -> Result<(), CliError> {
@@ -57,7 +58,23 @@ pub async fn run(session: &Session, args: JoinTokenArgs) -> Result<(), CliError>
         session.printer.data(format!("Successfully rotated {word} join token.\n\n"))?;
     }
     let addr = addrs.first().map_or("", String::as_str);
-    Ok(session.printer.data(instructions(word, &token, addr))?)
+    session.printer.data(instructions(word, &token, addr))?;
+    // The token is valid even if the node cannot be queried.
+    let info = session.client().await?.node().info(InfoRequest {}).await;
+    if info.is_ok_and(|info| advertises_foreign_address(info.get_ref(), addr)) {
+        session.printer.warning(&format!(
+            "this manager advertises {addr}, but none of its interfaces has that address. Unless NAT forwards it, set \
+             `advertise-addr` in /etc/shoal/config.toml and run `systemctl restart shoal`"
+        ));
+    }
+    Ok(())
+}
+
+/// Whether a node advertises `addr` without having it. Older daemons list no addresses.
+fn advertises_foreign_address(info: &InfoResponse, addr: &str) -> bool {
+    let (Some(node), Ok(parsed)) = (&info.description, addr.parse::<SocketAddr>()) else { return false };
+    let is_own = parsed.ip().is_loopback() || node.addresses.contains(&parsed.ip().to_string());
+    info.advertise_addr == addr && !node.addresses.is_empty() && !is_own
 }
 
 async fn ls(session: &Session, args: &LsArgs) -> Result<(), CliError> {
@@ -79,4 +96,25 @@ async fn rm(session: &Session, args: RmArgs) -> Result<(), CliError> {
         }
     }
     refusals.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::wire::NodeDescription;
+
+    #[test]
+    fn only_an_advertised_address_that_the_node_lacks_is_foreign() {
+        let is_foreign = |own: &[&str], addr| {
+            let addresses = own.iter().map(ToString::to_string).collect();
+            let description = Some(NodeDescription { addresses, ..Default::default() });
+            let info =
+                InfoResponse { advertise_addr: "192.0.2.1:2377".into(), description, ..Default::default() };
+            advertises_foreign_address(&info, addr)
+        };
+        assert!(is_foreign(&["192.0.2.7"], "192.0.2.1:2377"));
+        assert!(!is_foreign(&["192.0.2.1"], "192.0.2.1:2377"));
+        assert!(!is_foreign(&["192.0.2.7"], "192.0.2.2:2377"), "another manager");
+        assert!(!is_foreign(&[], "192.0.2.1:2377"), "an older daemon");
+    }
 }
