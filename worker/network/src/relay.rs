@@ -34,7 +34,7 @@ const UDP_QUEUE: usize = 16;
 const DATAGRAM_BYTES_MAX: usize = 65_535;
 const ERROR_DELAY: Duration = Duration::from_millis(100);
 
-/// A relay that listens. Dropping it closes it and its connections soon.
+/// A relay that listens. Dropping it closes its listener soon.
 #[derive(Debug)]
 pub(crate) struct OpenRelay {
     stop: CancellationToken,
