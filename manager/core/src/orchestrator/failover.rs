@@ -1,12 +1,12 @@
-//! Failover: a replica whose node is down is kept until its replacement, the standby, has a node.
+//! Failover: a replica whose node is down is kept until its replacement, the substitute, has a node.
 //!
 //! ```text
-//! node down -> standby pending -+-> it gets a node: the same transaction stops the lost task
-//!                               '-> the node returns -+-> the task has failed: the standby replaces it
-//!                                                     '-> otherwise: the standby is withdrawn
+//! node down -> substitute pending -+-> it gets a node: the same transaction stops the lost task
+//!                                  '-> the node returns -+-> the task has failed: the substitute replaces it
+//!                                                        '-> otherwise: the substitute is withdrawn
 //! ```
 //!
-//! None of this counts as a restart. Until the returned node has had time to report, the scheduler skips the standby.
+//! None of this counts as a restart. Until the returned node has had time to report, the scheduler skips the substitute.
 
 use super::{new_task, start_order};
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
     moment::Moment,
     queries::{
         budget::as_seen,
-        failover::{REPORT_WAIT, STANDBY_MARK, is_keepable, is_standby},
+        failover::{REPORT_WAIT, SUBSTITUTE_MARK, is_keepable, is_substitute},
         slots::SlotTasks,
     },
     scope::Scope,
@@ -29,21 +29,21 @@ use crate::{
 };
 use proto::model::{DesiredState, IdSource, Service, SlotKey, Task, TaskState};
 
-/// Creates and withdraws standbys.
+/// Creates and withdraws substitutes.
 pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn IdSource) -> Decision {
     let mut decision = Decision::default();
     for service in scope.services(state).filter(|service| !service.removing) {
         for slot in scope.slots(state, service.id).iter().filter(|it| matches!(it.key, SlotKey::Replica(_))) {
-            if let Some(standby) = slot.live().find(|task| is_standby(task)) {
+            if let Some(substitute) = slot.live().find(|task| is_substitute(task)) {
                 decision.turn_to_slot(service.id, slot.key);
-                let changes = resolve(state, service, &slot, standby, moment, ids, &mut decision);
-                decision.propose([as_seen(standby)].into_iter().chain(unchanged(service)), changes);
-            } else if needs_standby(state, service, &slot) {
+                let changes = resolve(state, service, &slot, substitute, moment, ids, &mut decision);
+                decision.propose([as_seen(substitute)].into_iter().chain(unchanged(service)), changes);
+            } else if needs_substitute(state, service, &slot) {
                 let waits = slot.tasks.iter().any(|task| !is_live(task) && holds_node(task));
                 let desired = if waits { DesiredState::Ready } else { DesiredState::Running };
                 let new = new_task(service, slot.key, desired, moment.now, ids);
-                let standby = NewTask { start_after: Some(STANDBY_MARK), ..new };
-                decision.propose(unchanged(service), [Change::CreateTask(standby)]);
+                let substitute = NewTask { start_after: Some(SUBSTITUTE_MARK), ..new };
+                decision.propose(unchanged(service), [Change::CreateTask(substitute)]);
             }
         }
     }
@@ -57,38 +57,38 @@ pub(super) fn is_kept(state: &State, slot: &SlotTasks<'_>, task: &Task) -> bool 
         && slot.live().all(|other| !holds_node(other) || is_lost(state, other))
 }
 
-fn needs_standby(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
+fn needs_substitute(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
     let is_of_earlier_run =
         |task: &Task| service.spec.mode.is_job() && task.task_version != service.task_version;
     slot.live().any(|task| is_kept(state, slot, task) && !is_of_earlier_run(task))
         && slot.live().all(|task| task.status.state >= TaskState::Assigned)
 }
 
-/// Returns the changes that stop a standby or its predecessors, once it is clear which of them the slot needs.
+/// Returns the changes that stop a substitute or its predecessors, once it is clear which of them the slot needs.
 fn resolve(
     state: &State,
     service: &Service,
     slot: &SlotTasks<'_>,
-    standby: &Task,
+    substitute: &Task,
     moment: Moment,
     ids: &mut dyn IdSource,
     decision: &mut Decision,
 ) -> Vec<Change> {
-    let predecessors = slot.live().filter(|task| task.id != standby.id);
+    let predecessors = slot.live().filter(|task| task.id != substitute.id);
     let (kept, over): (Vec<&Task>, Vec<&Task>) = predecessors.partition(|task| is_keepable(state, task));
-    let is_outdated = !kept.is_empty() && standby.task_version != slot_spec(service, slot.key).1;
+    let is_outdated = !kept.is_empty() && substitute.task_version != slot_spec(service, slot.key).1;
     if is_outdated || over.iter().any(|task| task.status.state == TaskState::Complete) {
-        return vec![stop(standby)];
+        return vec![stop(substitute)];
     }
     if !over.is_empty() {
         let mut changes: Vec<Change> = over.iter().copied().map(stop).collect();
-        // The node has rebooted. A standby would start without waiting for its dependencies.
+        // The node has rebooted. A substitute would start without waiting for its dependencies.
         if kept.is_empty()
             && over.iter().any(|task| !is_lost(state, task))
             && start_order::applies(state, service)
         {
             let new = new_task(service, slot.key, DesiredState::Ready, moment.now, ids);
-            changes.extend([stop(standby), Change::CreateTask(start_order::defer(state, service, new))]);
+            changes.extend([stop(substitute), Change::CreateTask(start_order::defer(state, service, new))]);
         }
         return changes;
     }
@@ -98,7 +98,7 @@ fn resolve(
     }
     let returned = kept.iter().filter(|task| !is_lost(state, task)).filter_map(|task| state.node(task.node?));
     match returned.map(|node| moment.due(node.status.since + REPORT_WAIT, REPORT_WAIT)).min() {
-        Some(at) if at <= moment.now => return vec![stop(standby)],
+        Some(at) if at <= moment.now => return vec![stop(substitute)],
         Some(at) => decision.wake(at),
         None => {}
     }

@@ -18,7 +18,7 @@ use crate::{
     moment::Moment,
     queries::{
         budget::{as_seen, serves},
-        failover::is_standby,
+        failover::is_substitute,
         slots::{self, SlotTasks},
     },
     scope::Scope,
@@ -123,7 +123,7 @@ fn stop_replaced(
     slot.live().filter(|task| is_awaited(task)).filter_map(awaited_until).for_each(|at| decision.wake(at));
     let is_replaced = |task: &&Task| {
         let is_over = is_current(heir) || is_before(task);
-        task.id != heir.id && is_over && !is_kept(task) && !is_awaited(task) && !is_standby(task)
+        task.id != heir.id && is_over && !is_kept(task) && !is_awaited(task) && !is_substitute(task)
     };
     for task in slot.live().filter(is_replaced) {
         let stop = Change::SetDesired { task: task.id, desired: DesiredState::Shutdown };

@@ -1,4 +1,4 @@
-//! Lost tasks that are kept, and the standbys that may replace them. `orchestrator::failover` has the rules.
+//! Lost tasks that are kept, and the substitutes that may replace them. `orchestrator::failover` has the rules.
 
 use crate::state::{
     State,
@@ -7,15 +7,15 @@ use crate::state::{
 use proto::model::{DesiredState, NodeId, NodeState, ServiceId, SlotKey, Task, TaskState, Timestamp};
 use std::{collections::BTreeMap, time::Duration};
 
-/// The `start_after` that marks a standby. It is stored, and older binaries read it as a delay that has elapsed.
-pub(crate) const STANDBY_MARK: Timestamp = Timestamp(0);
+/// The `start_after` that marks a substitute. It is stored, and older binaries read it as a delay that has elapsed.
+pub(crate) const SUBSTITUTE_MARK: Timestamp = Timestamp(0);
 
 /// How long a node that has reconnected may take to report the tasks that ended in the meantime.
 pub(crate) const REPORT_WAIT: Duration = Duration::from_secs(5);
 
 /// Returns whether a task was created to replace a lost one, and has no node yet.
-pub(crate) fn is_standby(task: &Task) -> bool {
-    task.start_after == Some(STANDBY_MARK) && is_live(task) && task.status.state < TaskState::Assigned
+pub(crate) fn is_substitute(task: &Task) -> bool {
+    task.start_after == Some(SUBSTITUTE_MARK) && is_live(task) && task.status.state < TaskState::Assigned
 }
 
 /// Returns whether a task may continue after an outage of its node: it was started, and its slot's data is still there.
@@ -32,9 +32,9 @@ pub fn is_lost_replica(state: &State, task: &Task) -> bool {
     matches!(task.slot, SlotKey::Replica(_)) && task.is_runnable() && is_lost(state, task)
 }
 
-/// Returns whether a task is a standby whose predecessor's node has returned.
+/// Returns whether a task is a substitute whose predecessor's node has returned.
 pub(crate) fn awaits_report(state: &State, task: &Task) -> bool {
-    is_standby(task)
+    is_substitute(task)
         && state.tasks_in(task.service, task.slot).any(|old| is_keepable(state, old) && !is_lost(state, old))
 }
 

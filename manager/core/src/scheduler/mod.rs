@@ -346,7 +346,7 @@ impl<'a> Placing<'a> {
         let (addresses, mut changes) = self.addresses.lease(room.id, &task.spec.task, networks);
         let assigned = Change::AssignTask { task: task.id, node: room.id, at: self.now, addresses, generic };
         let mut lost_nodes = Vec::new();
-        if failover::is_standby(task) {
+        if failover::is_substitute(task) {
             for old in
                 self.state.tasks_in(task.service, task.slot).filter(|it| it.id != task.id && it.is_runnable())
             {

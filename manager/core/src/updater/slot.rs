@@ -9,7 +9,7 @@ use crate::{
     moment::Moment,
     orchestrator::{handover::late_at, replace},
     queries::{
-        failover::is_standby,
+        failover::is_substitute,
         slots::{SlotTasks, age},
     },
     state::{Change, State},
@@ -132,7 +132,7 @@ impl Observer<'_> {
             }
             // Replaced because of its node, not because of itself.
             _ if task.desired > DesiredState::Running => self.follow(slot, tried),
-            _ if !is_standby(task) && slot.live().any(is_standby) => self.follow(slot, tried),
+            _ if !is_substitute(task) && slot.live().any(is_substitute) => self.follow(slot, tried),
             TaskState::Running => Some(self.watch(task, runs.unwrap_or(self.moment.now))),
             _ => Some(self.wait(task, tried)),
         }

@@ -4,7 +4,7 @@ use super::{numbers, payloads, priorities};
 use crate::{
     orchestrator::global,
     queries::{
-        failover::is_standby,
+        failover::is_substitute,
         slots::{Slots, is_given_up},
     },
     state::{
@@ -81,7 +81,7 @@ fn check_slots(state: &State, service: &Service) -> Result<(), TestCaseError> {
     for slot in Slots::of(state, service.id).iter() {
         let is_to_run =
             |task: &&Task| task.desired == DesiredState::Running && !task.status.state.is_terminal();
-        let count = slot.live().filter(is_to_run).filter(|task| !is_standby(task)).count();
+        let count = slot.live().filter(is_to_run).filter(|task| !is_substitute(task)).count();
         prop_assert!(count <= most, "slot {} of {} has {count} tasks to run", slot.key, service.spec.name);
     }
     Ok(())
