@@ -163,6 +163,7 @@ copy_into_layer() {
 
 # Puts Debian's dockerd and its client on the PATH, without installing their service.
 use_dockerd() {
+  need_rust
   install_packages iproute2 iptables libdevmapper1.02.1 runc util-linux
   (fetch_dockerd)
   PATH=$(target_dir)/dockerd/usr/sbin:$(target_dir)/dockerd/usr/bin:$PATH:/usr/sbin

@@ -17,7 +17,7 @@ MB = 1_000_000
 
 
 def arguments(
-    mode: str, numbers: dict[str, tuple[int, int]], measures: Collection[str]
+    mode: str, numbers: dict[str, tuple[int, int]], measures: Collection[str], flags: Collection[str] = ()
 ) -> argparse.Namespace:
     """Parses the command line. `numbers` has each numeric option with its default and its minimum."""
     parser = argparse.ArgumentParser(prog=f"bench --{mode}", add_help=False)
@@ -26,6 +26,8 @@ def arguments(
     parser.add_argument(f"--{mode}", action="store_true", help=argparse.SUPPRESS)
     for option, (default, _) in numbers.items():
         parser.add_argument(f"--{option}", type=int, default=default)
+    for flag in flags:
+        parser.add_argument(f"--{flag}", action="store_true")
     parser.add_argument("--only", type=lambda text: text.split(","), default=list(measures))
     parser.add_argument("--output")
     given = parser.parse_args()

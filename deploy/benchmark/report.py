@@ -3,6 +3,7 @@
 import datetime
 import os
 import platform
+import shutil
 import subprocess
 
 # The title, the unit and the name of the samples.
@@ -63,6 +64,8 @@ def facts(loads, repository):
 
 def commit(repository):
     """The commit that was built, marked if something was changed since."""
+    if not shutil.which("git"):
+        return "unknown (git is not installed)"
     done = subprocess.run(["git", "-C", repository, "describe", "--always", "--dirty", "--abbrev=12"],
                           capture_output=True, text=True, check=False)
     return done.stdout.strip() or "none (not a git clone)"

@@ -59,7 +59,7 @@ class Guest:
         run("ip", "tuntap", "add", self.name, "mode", "tap")
         run("ip", "link", "set", self.name, "master", BRIDGE, "up")
 
-    def power_on(self):
+    def power_on(self, *qemu_options):
         if self.image.name.endswith("-arm64"):
             # The default CPU has 32 bits, and newer ones are slower to emulate.
             machine = ("qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a72")
@@ -81,6 +81,7 @@ class Guest:
                 *("-drive", f"file={self.disk},format=raw,if=none,id=root", "-device", "virtio-rng-pci"),
                 *("-netdev", f"tap,id=lan,ifname={self.name},script=no,downscript=no"),
                 *("-device", f"virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:00:00:{self.number:02x}"),
+                *qemu_options,
             ],
             stdin=subprocess.DEVNULL,
         )
