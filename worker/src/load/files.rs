@@ -7,6 +7,7 @@ use std::{
     ops::RangeInclusive,
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
+    time::SystemTime,
 };
 use worker_core::load::record::Record;
 
@@ -42,6 +43,11 @@ impl HistoryFiles {
             return Err(ErrorKind::FileTooLarge.into());
         }
         file.write_all(line.as_bytes())
+    }
+
+    /// Returns the time of the last write.
+    pub(super) fn modified(&self) -> Option<SystemTime> {
+        fs::read_dir(&self.0).ok()?.filter_map(|entry| entry.ok()?.metadata().ok()?.modified().ok()).max()
     }
 
     /// Visits the intact records in a range of Unix milliseconds.

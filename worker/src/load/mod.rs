@@ -76,6 +76,12 @@ struct History {
     is_failing: bool,
 }
 
+/// Returns how long the node did not run in its cluster, from the history that it writes every minute. Zero if unknown.
+pub(crate) async fn downtime(data_dir: &Path) -> Duration {
+    let files = HistoryFiles::new(data_dir);
+    blocking(move || files.modified()?.elapsed().ok()).await.unwrap_or_default()
+}
+
 impl Monitor {
     /// Starts from the tasks that the agent has recovered.
     pub(crate) fn new(node: Arc<Node>, data_dir: &Path, clock: Clock, agent: &Agent) -> Self {

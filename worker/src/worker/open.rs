@@ -10,7 +10,7 @@ use crate::{
     error::WorkerError,
     executor::{Node, apparmor, networks_of, remove, reopen_name_server, task_files::TaskFiles},
     ledger::{Ledger, LedgerError},
-    load::Monitor,
+    load::{self, Monitor},
     network::{local_subnets::move_bridge, networks::Networks},
     recover::{Recovered, recover, with_mounts},
     task_store::{self, StoreCloser},
@@ -26,7 +26,7 @@ use std::{
 };
 use tracing::warn;
 use worker_core::{
-    agent::{Action, Agent, RecoveredContainer},
+    agent::{Action, Agent, Event, RecoveredContainer},
     network::NodeShort,
     own_events::OwnLives,
 };
@@ -72,8 +72,10 @@ pub(super) async fn take_over(
     let running = running.into_iter().filter_map(|(id, running)| Some((task_of(id)?, running))).collect();
     let (clock, lifecycles) = (Clock::start(), OwnLives::known(&tasks));
     found.keys().for_each(|task| node.send_log(*task));
-    let (agent, initial_actions) =
+    let (mut agent, mut initial_actions) =
         Agent::recover(tasks, &standalone.keys().copied().collect(), found, clock.now());
+    let downtime = load::downtime(&config.data_dir).await;
+    initial_actions.extend(agent.handle(Event::Downtime(downtime), clock.now()));
     persist_recovered(&node, &initial_actions).await?;
     let monitor = Arc::new(Monitor::new(node.clone(), &config.data_dir, clock, &agent));
     let is_standalone = facilities.connector.is_none();

@@ -78,6 +78,8 @@ pub enum Event {
     SessionDown,
     /// A manager is reachable, but denied this node a session, as after its removal.
     SessionDenied,
+    /// The daemon did not run for this long before it started.
+    Downtime(Duration),
     /// A manager says what it wants.
     Assigned(Assignments),
     /// A manager has recorded a report.

@@ -41,7 +41,7 @@ use proto::model::{
     DesiredState, ServiceSpec, SparseBox, Task, TaskConnection, TaskId, TaskState, TaskStatus,
 };
 use reports::Reports;
-use restarts::{CONTACT_TIMEOUT, STARTUP_TIMEOUT};
+use restarts::{CONTACT_TIMEOUT, DOWNTIME_MAX, STARTUP_TIMEOUT};
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
     sync::Arc,
@@ -113,6 +113,10 @@ impl Agent {
                 self.session = None;
             }
             Event::SessionDenied => self.contact_deadline = Some(now.elapsed.saturating_add(STARTUP_TIMEOUT)),
+            Event::Downtime(downtime) if downtime > DOWNTIME_MAX => {
+                self.leave_to_managers(self.tasks.keys().copied().collect(), &mut changes);
+            }
+            Event::Downtime(_) => {}
             Event::Assigned(assignments) => {
                 resync = !self.assigned(assignments, now, &mut held, &mut changes);
             }

@@ -11,6 +11,9 @@ use std::time::Duration;
 pub(super) const CONTACT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for an agent that has just started: the managers may be booting too, and only they apply `depends_on`.
 pub(super) const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
+/// After a longer downtime, a node restarts nothing by itself: the managers have released its tasks' addresses, and their
+/// services may be gone.
+pub(super) const DOWNTIME_MAX: Duration = Duration::from_secs(24 * 3600);
 /// A run of this length resets the backoff, unless the policy's window is longer.
 const STABLE_RUN: Duration = Duration::from_secs(10);
 /// The base of the backoff if the policy's delay is shorter.

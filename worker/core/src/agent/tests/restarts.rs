@@ -176,3 +176,13 @@ fn a_node_that_the_managers_deny_restarts_nothing() {
         agent.handle(Event::SessionDenied, at(ms));
     }
 }
+
+#[test]
+fn a_node_that_was_off_for_more_than_a_day_restarts_nothing_even_after_another_boot() {
+    for (hours, expected) in [(23, Some(30_000)), (25, None)] {
+        let mut agent = rebooted(stored(&connected(web(|_| {}))));
+        agent.handle(Event::Downtime(Duration::from_secs(hours * 3600)), at(0));
+        assert_eq!(next_prepare(&mut rebooted(stored(&agent))), expected);
+        assert_eq!(next_prepare(&mut agent), expected);
+    }
+}
