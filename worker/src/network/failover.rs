@@ -32,6 +32,7 @@ pub(crate) async fn run(me: NodeId, network: &Network, networks: &Networks) {
                 detector.note_data_path_change(start.elapsed());
             }
             config = latest;
+            detector.set_heartbeat_period(*networks.heartbeat_period.borrow());
             sockets = network.overlays().echo_sockets(detector.sources()).await;
             detector.round(start.elapsed())
         } else {

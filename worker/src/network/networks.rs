@@ -57,6 +57,8 @@ pub(crate) struct Networks {
     states: NetworkStates,
     /// The standalone containers that are in networks.
     pub members: Members,
+    /// The heartbeat period of the last session, for the failure detector; zero before the first.
+    pub heartbeat_period: watch::Sender<Duration>,
     /// Local networks that were removed, but may still be in the kernel.
     removed: Mutex<BTreeSet<NetworkId>>,
     /// Held while a local network is created or removed.
@@ -93,6 +95,7 @@ impl Networks {
             unsaved: Mutex::default(),
             states: NetworkStates::default(),
             members: Members::default(),
+            heartbeat_period: watch::Sender::default(),
             removed: Mutex::default(),
             local_lock: Mutex::default(),
             retry: RETRY,

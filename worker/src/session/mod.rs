@@ -244,6 +244,7 @@ impl Sessions {
         };
         exchange.hold_until = Instant::now() + hold;
         *up_since = Some(Instant::now());
+        self.networks.heartbeat_period.send_replace(exchange.heartbeat_period);
         info!(heartbeat = ?exchange.heartbeat_period, "session with the managers established");
         if self.incoming.send(Incoming::Up(line)).await.is_err() {
             return Ok(End::Stopped);

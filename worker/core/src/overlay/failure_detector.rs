@@ -17,7 +17,7 @@ pub const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The silence after which a peer is suspect: at least eight lost probes.
 const SUSPECT_AFTER: Duration = Duration::from_millis(1_650);
-/// The silence after which a peer is unreachable. By default, managers mark a node down after the same time.
+/// The silence after which retries end, and a peer is unreachable with the default heartbeat period.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
 /// How long connections are kept after a change of the data path. Nodes apply it at different times, and WireGuard retries a
 /// handshake only after 5 s.
@@ -39,6 +39,8 @@ pub struct FailureDetector {
     /// The number of rounds in which each reachable peer is probed once.
     cycle: usize,
     grace_until: Duration,
+    /// The time from a peer's timeout until it is unreachable.
+    reset_delay: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -46,6 +48,7 @@ struct Peer {
     targets: Vec<Target>,
     probes: usize,
     replied_at: Option<Duration>,
+    retried_at: Duration,
     /// `None` while no probe is outstanding.
     silence: Option<Duration>,
     fault: Option<PeerFault>,
@@ -62,6 +65,7 @@ impl FailureDetector {
             round: 0,
             cycle: 1,
             grace_until: Duration::ZERO,
+            reset_delay: Duration::ZERO,
         }
     }
 
@@ -91,6 +95,11 @@ impl FailureDetector {
     /// Returns this node's address in each network that it probes in.
     pub fn sources(&self) -> &BTreeMap<NetworkId, Ipv4Addr> {
         &self.sources
+    }
+
+    /// Resets connections no sooner than managers would mark a node down: after three heartbeat periods.
+    pub fn set_heartbeat_period(&mut self, period: Duration) {
+        self.reset_delay = period.saturating_mul(3).saturating_sub(UNREACHABLE_AFTER);
     }
 
     /// Keeps silent peers at [`PeerFault::Suspect`] for a while, so that a change of encryption or keys resets no connection.
@@ -132,12 +141,15 @@ impl FailureDetector {
         for peer in self.peers.values_mut() {
             let Some(silence) = peer.silence.map(|silence| silence + RETRY_INTERVAL) else { continue };
             peer.silence = Some(silence);
-            if peer.has_timed_out() && now >= self.grace_until {
+            if peer.has_timed_out()
+                && now >= self.grace_until.max(peer.retried_at.saturating_add(self.reset_delay))
+            {
                 peer.fault = Some(PeerFault::Unreachable);
             } else if silence >= SUSPECT_AFTER {
                 peer.fault.get_or_insert(PeerFault::Suspect);
             }
             if !peer.has_timed_out() {
+                peer.retried_at = now;
                 probes.push(peer.next_probe());
             }
         }

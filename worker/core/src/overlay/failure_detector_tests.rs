@@ -105,6 +105,15 @@ fn a_change_of_the_data_path_postpones_the_reset_of_connections() {
 }
 
 #[test]
+fn a_longer_heartbeat_period_keeps_connections_for_longer() {
+    let mut run = Run::new(table(false));
+    run.detector.set_heartbeat_period(Duration::from_secs(5));
+    run.run(5000, lan);
+    assert_eq!(run.run(14_000, cut), Some(PeerFault::Suspect));
+    assert_eq!(run.run(2000, cut), Some(PeerFault::Unreachable));
+}
+
+#[test]
 fn a_fault_outlasts_new_tables_until_the_peer_has_no_backend_that_others_can_replace() {
     let (mut table, mut run) = (table(false), Run::new(table(false)));
     run.run(5000, cut);
