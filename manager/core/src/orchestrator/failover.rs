@@ -27,7 +27,7 @@ use crate::{
         },
     },
 };
-use proto::model::{DesiredState, IdSource, Service, SlotKey, Task, TaskState};
+use proto::model::{DesiredState, IdSource, Service, SlotKey, Task, TaskState, Timestamp};
 
 /// Creates and withdraws substitutes.
 pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn IdSource) -> Decision {
@@ -55,6 +55,16 @@ pub(super) fn is_kept(state: &State, slot: &SlotTasks<'_>, task: &Task) -> bool 
     is_lost(state, task)
         && is_keepable(state, task)
         && slot.live().all(|other| !holds_node(other) || is_lost(state, other))
+}
+
+/// Returns whether a global task's node reported its failure on returning. A replica has a substitute for that case.
+pub(super) fn has_died_with_node(state: &State, task: &Task, moment: Moment) -> bool {
+    let SlotKey::Node(node) = task.slot else { return false };
+    let has_just_returned = |since: Timestamp| {
+        task.created_at < since && moment.now < moment.due(since + REPORT_WAIT, REPORT_WAIT)
+    };
+    task.status.state == TaskState::Failed
+        && state.node(node).is_some_and(|node| has_just_returned(node.status.since))
 }
 
 fn needs_substitute(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {

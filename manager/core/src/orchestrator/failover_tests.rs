@@ -73,6 +73,15 @@ fn a_task_that_died_with_its_node_is_replaced_under_any_policy_but_a_completed_o
 }
 
 #[test]
+fn a_job_that_died_with_its_node_runs_again_under_any_policy() {
+    for job in [service("job").job(1, 1), service("job").global_job()] {
+        let (mut harness, task) = running(job.restart(|it| it.condition = RestartCondition::None));
+        disconnect(&mut harness, &task);
+        assert_eq!(reconnect(&mut harness, &task, Some(TaskState::Failed)).len(), 1);
+    }
+}
+
+#[test]
 fn an_update_during_the_outage_replaces_the_task() {
     for order in [RolloutOrder::StopFirst, RolloutOrder::StartFirst] {
         let (mut harness, task) = running(service("db").order(order));

@@ -282,6 +282,7 @@ impl Run<'_> {
         let Some(task) = live.max_by_key(|task| slots::age(task)) else { return self.without_task(slot.key) };
         match task.status.state {
             TaskState::Orphaned => Stand::Lost(task),
+            _ if failover::has_died_with_node(self.state, task, self.moment) => Stand::Lost(task),
             ended if ended.is_terminal() => {
                 match starts_at(self.service, task, self.moment).filter(|&at| at > self.moment.now) {
                     Some(until) => Stand::Held(until),
