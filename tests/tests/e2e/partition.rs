@@ -112,9 +112,9 @@ fn converge(cluster: &TestCluster, via: &str, node: &str) -> Result<()> {
 
 /// Cuts a node off, changes the cluster meanwhile, and heals it.
 fn cut_off(cluster: &TestCluster, via: &str, node: &str) -> Result<()> {
+    let old_vip = serve_elsewhere(cluster, via, node)?;
     let own_web = on_node(cluster, via, "web", node)?;
     let own: BTreeSet<String> = [own_web.task[1..13].to_owned()].into();
-    let old_vip = serve_elsewhere(cluster, via, node)?;
     let client = on_node(cluster, via, "client", node)?;
     let addresses = [cluster.node(node).addr().into(), cluster.node(node).addr_v6().into()];
     let published = addresses.map(|address| SocketAddr::new(address, WEB));
