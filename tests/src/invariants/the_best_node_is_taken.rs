@@ -8,7 +8,8 @@
 
 use super::{Broken, Kept, named};
 use manager_core::{
-    Decision,
+    Decision, ipam,
+    networks::networks_of,
     queries::contacts::Liveness,
     state::{Change, State, derived::claims::has_data},
     testing::oracle,
@@ -23,11 +24,25 @@ pub(super) fn keeps_room(state: &State, decision: &Decision) -> bool {
         || changes.any(|it| matches!(it, Change::SetPending { message, .. } if is_kept(message)))
 }
 
+/// Whether a more important task is pending in a network that pending tasks can exhaust. The scheduler may have reserved capacity
+/// for it, which no message shows once the addresses are gone.
+fn may_end_a_reservation(state: &State, task: &Task) -> bool {
+    let priority = |task: &Task| state.service(task.service).map(|service| service.spec.priority.value);
+    // A task needs a second address on a node that is not in the network yet.
+    let needed = 2 * state.tasks_unplaced().count();
+    let important = state.tasks_unplaced().filter(|other| priority(other) > priority(task));
+    let mut networks = important.flat_map(|other| networks_of(state, &other.spec).unwrap_or_default());
+    networks.any(|network| state.held_in(network.id).count() + needed >= ipam::total(network) as usize)
+}
+
 /// Looks at a task that a leader places on a node, and at the state just before that.
 pub(super) fn check(state: &State, task: &Task, node: &Node, liveness: &Liveness) -> Kept {
     let has_failed = |it: &Task| matches!(it.status.state, TaskState::Failed | TaskState::Rejected);
     let is_free = matches!(task.slot, SlotKey::Replica(_)) && task.moved.is_none() && !has_data(&task.spec);
     if !is_free || task.preflight || state.tasks_of(task.service).any(|it| has_failed(it)) {
+        return Ok(());
+    }
+    if may_end_a_reservation(state, task) {
         return Ok(());
     }
     match oracle::best(state, task, |id| liveness.is_connected(id)) {
