@@ -63,6 +63,17 @@ pub(crate) fn is_given_up(service: &Service, slot: SlotKey) -> bool {
     service.restarts.get(&slot).is_some_and(|history| history.given_up.is_some())
 }
 
+/// Clears the restart history of the slots that were given up without completing, so that they get new tasks. Returns `None`
+/// if there are none.
+pub(crate) fn with_failed_slots_reset(state: &State, service: &Service) -> Option<Service> {
+    let mut restarts = service.restarts.clone();
+    restarts.retain(|_, history| {
+        let last = history.given_up.as_ref().and_then(|given_up| state.task(given_up.task));
+        last.is_none_or(|task| task.status.state == TaskState::Complete)
+    });
+    (restarts.len() < service.restarts.len()).then(|| Service { restarts, ..service.clone() })
+}
+
 /// Returns the node that a slot may return to despite resource pressure: the one on which its last task ended, if that had
 /// the same version and was not rejected.
 pub(crate) fn last_node(

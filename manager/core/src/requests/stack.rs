@@ -7,7 +7,7 @@ use super::{
     stack_kept, stack_kernel_options, stack_payloads,
 };
 use crate::{
-    queries::{conditions, dependencies::is_step},
+    queries::{conditions, dependencies::is_step, slots::with_failed_slots_reset},
     routes, stacks,
     state::{
         Change, Expect, ObjectId, State, Transaction,
@@ -18,8 +18,7 @@ use proto::{
     model::{
         Content, Id, IdSource, Name, Network, NetworkId, NetworkSpec, PayloadId, PayloadKind, PayloadName,
         Problems, RestartCondition, RolloutState, Service, ServiceId, ServiceSpec, Stack, StackCondition,
-        StackId, StackService, StackSpec, TaskState, Timestamp, field_path::REPLICAS, problem::Subject,
-        stack::stack_of,
+        StackId, StackService, StackSpec, Timestamp, field_path::REPLICAS, problem::Subject, stack::stack_of,
     },
     wire::ErrorObject,
 };
@@ -564,17 +563,6 @@ impl Work {
     pub(super) fn note(&mut self, name: impl ToString, action: Action, object: StackObject) {
         self.changes.push(StackChange { name: name.to_string(), action, object });
     }
-}
-
-/// Clears the restart history of the slots that were given up without completing, so that they get new tasks. Returns `None`
-/// if there are none.
-fn with_failed_slots_reset(state: &State, service: &Service) -> Option<Service> {
-    let mut restarts = service.restarts.clone();
-    restarts.retain(|_, history| {
-        let last = history.given_up.as_ref().and_then(|given_up| state.task(given_up.task));
-        last.is_none_or(|task| task.status.state == TaskState::Complete)
-    });
-    (restarts.len() < service.restarts.len()).then(|| Service { restarts, ..service.clone() })
 }
 
 /// The parts of a network that no node knows of.
