@@ -32,7 +32,8 @@ use std::{
 /// | 11 | fixed IPv4 addresses of services, task addresses outside a network's IP range |
 /// | 12 | routes, certificates and the edge service, request-based autoscaling and rollouts, the data path port and encryption |
 /// | 13 | reasons in the status of tasks and rollouts, volume records, the path MTU, DNS zones, compression, forward auth and client data |
-pub const FEATURE_LEVEL: u32 = 13;
+/// | 14 | substitutes of lost tasks, host directories and anonymous volumes as volumes |
+pub const FEATURE_LEVEL: u32 = 14;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
 pub const AUDIT_BYTES: u64 = 1 << 20;
@@ -69,6 +70,12 @@ pub const PATH_MTU_LEVEL: u32 = 13;
 
 /// First level with DNS zones, the [newer route options](super::Route::level_13_option), and their Traefik labels.
 pub const ROUTE_OPTIONS_LEVEL: u32 = 13;
+
+/// First level at which a lost task is kept until its substitute has a node. An older leader could run both at once.
+pub const SUBSTITUTES_LEVEL: u32 = 14;
+
+/// First level at which everything that a stack writes on a node's disk is a volume.
+pub const STORAGE_LEVEL: u32 = 14;
 
 pub use unreleased_levels::*;
 

@@ -34,9 +34,14 @@ impl State {
         self.volumes.get(&(name.to_owned(), node)).map(AsRef::as_ref)
     }
 
+    /// Returns whether the cluster has reached a feature level.
+    pub fn has_level(&self, level: u32) -> bool {
+        self.cluster().is_some_and(|cluster| cluster.feature_level >= level)
+    }
+
     /// Returns whether the cluster's feature level has volume records.
     pub fn records_volumes(&self) -> bool {
-        self.cluster().is_some_and(|cluster| cluster.feature_level >= VOLUMES_LEVEL)
+        self.has_level(VOLUMES_LEVEL)
     }
 
     /// Returns false for a node that is too old to report host paths, where a directory and an NFS mount look the same.
