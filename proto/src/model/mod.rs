@@ -30,6 +30,7 @@ mod forward_auth;
 pub mod generation;
 pub mod generic_resource;
 pub mod host_ip;
+pub mod host_path;
 pub mod host_pattern;
 pub mod id;
 pub mod image_watch;

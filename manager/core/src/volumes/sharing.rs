@@ -6,7 +6,7 @@ use crate::{
     state::{
         State,
         derived::{
-            claims::{claims, first_slot, is_host_path, mounted_name, replicas},
+            claims::{claims, first_slot, host_paths, is_host_path, mounted_name, replicas},
             tasks::{holds_node, is_live},
             volume_binding::is_of_one_slot,
         },
@@ -14,7 +14,9 @@ use crate::{
         records::volumes::{Contents, Status},
     },
 };
-use proto::model::{AffinityTo, Name, NodeId, ServiceSpec, SlotKey, TasksOf, stack::stack_of};
+use proto::model::{
+    AffinityTo, Name, NodeId, ServiceSpec, SlotKey, TasksOf, host_path::contains, stack::stack_of,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An index of the services' claims, for one scheduling round.
@@ -24,15 +26,28 @@ pub(crate) struct Sharing<'a> {
     claimants: BTreeMap<String, Vec<(&'a ServiceSpec, bool)>>,
     /// For each name, the nodes to which each service is bound or has a task assigned.
     occupied: BTreeMap<String, BTreeMap<&'a Name, Nodes>>,
+    /// The host paths that each stack claims.
+    stack_paths: BTreeMap<&'a str, BTreeSet<String>>,
 }
 
 impl<'a> Sharing<'a> {
     pub fn of(state: &'a State) -> Self {
-        let mut sharing = Self { state, claimants: BTreeMap::new(), occupied: BTreeMap::new() };
-        for service in state.services().filter(|it| !it.removing && claims(&it.spec).next().is_some()) {
+        let mut sharing = Self {
+            state,
+            claimants: BTreeMap::new(),
+            occupied: BTreeMap::new(),
+            stack_paths: BTreeMap::new(),
+        };
+        let services = || state.services().filter(|it| !it.removing && claims(&it.spec).next().is_some());
+        for service in services() {
+            if let Some(stack) = stack_of(&service.spec.labels) {
+                sharing.stack_paths.entry(stack).or_default().extend(host_paths(&service.spec));
+            }
+        }
+        for service in services() {
             let spec = &*service.spec;
             for claim in claims(spec).filter(|claim| !is_of_one_slot(claim.source)) {
-                if let Some(name) = mounted_name(claim.source, &spec.name, first_slot(spec)) {
+                for name in sharing.names(claim.source, spec, first_slot(spec)) {
                     sharing.claimants.entry(name).or_default().push((spec, claim.binds));
                 }
             }
@@ -56,8 +71,15 @@ impl<'a> Sharing<'a> {
         claims(spec).for_each(|claim| self.occupy(claim.source, spec, slot, node));
     }
 
+    /// Returns the name of a source, and the host paths of the same stack that contain it.
+    fn names(&self, source: &str, spec: &ServiceSpec, slot: SlotKey) -> BTreeSet<String> {
+        let Some(name) = mounted_name(source, &spec.name, slot) else { return BTreeSet::new() };
+        let paths = stack_of(&spec.labels).and_then(|stack| self.stack_paths.get(stack));
+        paths.into_iter().flatten().filter(|path| contains(path, &name)).chain([&name]).cloned().collect()
+    }
+
     fn occupy(&mut self, source: &str, spec: &'a ServiceSpec, slot: SlotKey, node: NodeId) {
-        if let Some(name) = mounted_name(source, &spec.name, slot) {
+        for name in self.names(source, spec, slot) {
             self.occupied.entry(name).or_default().entry(&spec.name).or_default().insert(node);
         }
     }
@@ -95,8 +117,7 @@ impl<'a> Sharing<'a> {
         let (mut group, mut names, mut members) = (Vec::new(), BTreeSet::new(), BTreeSet::from([&spec.name]));
         let mut queue = vec![spec];
         while let Some(member) = queue.pop() {
-            let own = claims(member)
-                .filter_map(|claim| mounted_name(claim.source, &member.name, first_slot(member)));
+            let own = claims(member).flat_map(|claim| self.names(claim.source, member, first_slot(member)));
             for name in own.filter(|name| names.insert(name.clone())) {
                 for partner in self.partners(member, &name) {
                     if members.insert(&partner.name) {

@@ -2,8 +2,12 @@
 
 use super::volume_binding::{is_of_one_slot, is_of_one_task, kept, shown};
 use crate::state::State;
-use proto::model::{Mount, MountKind, Name, ServiceMode, ServiceSpec, SlotKey, Template};
+use proto::model::{
+    Mount, MountKind, Name, ServiceMode, ServiceSpec, SlotKey, Template, host_path::normalize,
+};
 use std::{collections::BTreeSet, path::Path};
+
+pub use proto::model::host_path::is_host_path;
 
 /// Paths that belong to the host, and hold no application data even if they are mounted writable.
 const SYSTEM_PATHS: [&str; 7] =
@@ -51,16 +55,7 @@ pub(crate) fn mounted_name(source: &str, service: &Name, slot: SlotKey) -> Optio
     if Template::is_in(&name) {
         return None;
     }
-    if !is_host_path(&name) {
-        return Some(name);
-    }
-    let parts: Vec<&str> = name.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
-    Some(format!("/{}", parts.join("/")))
-}
-
-/// Returns whether the name of a record is a host path.
-pub fn is_host_path(name: &str) -> bool {
-    name.starts_with('/')
+    Some(if is_host_path(&name) { normalize(&name) } else { name })
 }
 
 /// Returns `volume NAME` or `host path PATH`.

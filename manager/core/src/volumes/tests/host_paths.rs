@@ -104,3 +104,15 @@ fn a_silent_node_is_named_only_for_a_path_that_no_other_has() {
     assert_eq!(warnings.len(), 1);
     assert!(warnings[0].starts_with("host path /new was not found, but node node-2 did not respond"));
 }
+
+#[test]
+fn nested_paths_of_a_stack_share_a_node() {
+    for (paths, nodes) in
+        [([PATH, "/srv/data/new"], [1, 1]), (["/srv/data/new", PATH], [1, 1]), ([PATH, "/srv/data2"], [1, 2])]
+    {
+        let mut harness = cluster();
+        let services = [("a", paths[0]), ("b", paths[1])]
+            .map(|(name, path)| harness.start(service(name).of_stack("media").mount(directory_at(path))));
+        assert_eq!(services.map(|service| harness.nodes_of(service)).concat(), nodes, "{paths:?}");
+    }
+}

@@ -35,8 +35,12 @@ fn imported(name: &str) -> Observation {
 
 /// Returns a writable bind mount as Compose's short syntax makes it.
 fn directory() -> MountKind {
+    directory_at(PATH)
+}
+
+fn directory_at(path: &str) -> MountKind {
     MountKind::Bind {
-        source: PATH.into(),
+        source: path.into(),
         options: BindOptions { create_source: true, ..Default::default() },
     }
 }
