@@ -61,6 +61,9 @@ impl VolumeRefresh {
             match outcome {
                 Ok(result) => batch.extend(result.data.map(|mut report| {
                     self.sizes.record(node, std::mem::take(&mut report.size_bytes));
+                    keep_external(&mut report, |name| {
+                        self.store.latest().volume(name, node).map(|copy| copy.contents)
+                    });
                     let (probed, found) = observations(report, paths);
                     volumes::observe(&self.store.latest(), node, as_of, &probed, found)
                 })),
@@ -83,11 +86,27 @@ impl VolumeRefresh {
     }
 }
 
+/// Keeps a bound directory external if its probe failed, so that a hung network mount does not tie tasks to the node.
+fn keep_external(report: &mut DataReport, known: impl Fn(&str) -> Option<Contents>) {
+    for volume in &mut report.volumes {
+        if volume.host_contents == Some(i32::from(DataContents::Unspecified))
+            && known(&volume.name) == Some(Contents::External)
+        {
+            volume.host_contents = Some(DataContents::External.into());
+        }
+    }
+}
+
 /// Returns the requested paths whose probe succeeded, and everything that exists.
 fn observations(report: DataReport, requested: &BTreeSet<String>) -> (BTreeSet<String>, Vec<Observation>) {
     let (mut probed, mut found) = (BTreeSet::new(), Vec::new());
     for volume in report.volumes.into_iter().filter(|volume| !is_host_path(&volume.name)) {
+        let host_contents = volume.host_contents.map(|_| match volume.host_contents() {
+            DataContents::Missing => Contents::Empty,
+            reported => contents(reported).unwrap_or(Contents::Data),
+        });
         found.push(Observation {
+            host_contents,
             contents: contents(volume.contents()).unwrap_or(Contents::Data),
             name: volume.name,
             stack: Some(volume.stack).filter(|stack| !stack.is_empty()),
@@ -103,6 +122,7 @@ fn observations(report: DataReport, requested: &BTreeSet<String>) -> (BTreeSet<S
                 contents,
                 stack: None,
                 imported_at: None,
+                host_contents: None,
             }));
         }
     }
@@ -122,6 +142,17 @@ fn contents(reported: DataContents) -> Option<Contents> {
 mod tests {
     use super::*;
     use proto::wire::VolumeReport;
+
+    #[test]
+    fn a_failed_probe_does_not_make_a_network_directory_local() {
+        for known in [Contents::External, Contents::Data] {
+            let host_contents = Some(DataContents::Unspecified.into());
+            let volumes = vec![VolumeReport { name: "db".into(), host_contents, ..Default::default() }];
+            let mut report = DataReport { volumes, ..Default::default() };
+            keep_external(&mut report, |_| Some(known));
+            assert_eq!(observations(report, &BTreeSet::new()).1[0].host_contents, Some(known));
+        }
+    }
 
     #[test]
     fn an_unknown_result_is_neither_missing_nor_empty() {

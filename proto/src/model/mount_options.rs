@@ -215,6 +215,12 @@ impl VolumeDevice {
         is_given.then(|| device.check().map(|()| device.clone())).transpose()
     }
 
+    /// Returns the host directory that the device binds, as with `type: none, o: bind`.
+    pub fn host_directory(&self) -> Option<&str> {
+        let binds = self.options.split(',').any(|option| matches!(option, "bind" | "rbind"));
+        (binds && self.source.starts_with('/')).then_some(&self.source)
+    }
+
     fn check(&self) -> Result<(), MountOptionError> {
         match self.kind.is_empty() || self.source.is_empty() {
             true => Err(MountOptionError::HalfADevice),
@@ -254,6 +260,11 @@ impl VolumeOptions {
     /// Whether it is said what a new volume shows, instead of a folder of the node's own.
     pub fn is_elsewhere(&self) -> bool {
         self.device.is_some() || self.plugin.is_some()
+    }
+
+    /// Returns the host directory that a new volume binds.
+    pub fn host_directory(&self) -> Option<&str> {
+        self.device.as_ref()?.host_directory()
     }
 
     /// Whether a label that stands for itself is there: any value but `false` says so.

@@ -13,7 +13,7 @@ use proto::{
     model::mount_options::LOCAL_DRIVER,
     wire::{
         ContainerRefusal, DataQuery, DataReport, NodeQuery, NodeQueryResult, ResponseCounters,
-        ServiceCounters, TaskCounters, VolumeSummary,
+        ServiceCounters, TaskCounters, VolumeReport, VolumeSummary,
     },
 };
 use std::{
@@ -91,19 +91,38 @@ impl Containers {
     }
 
     async fn report_data(&self, query: DataQuery) -> Result<DataReport, String> {
-        let (probes, volumes) = (&self.0.probes, self.0.node.volumes.clone());
-        let volumes = probes.listings.run("report", PROBE_TIMEOUT, move || volumes.report());
         let paths = query.host_paths.into_iter().map(|name| async move {
-            let path = PathBuf::from(&name);
-            let contents =
-                probes.host_paths.run(&name, PROBE_TIMEOUT, move || host_paths::probe(&path)).await;
-            (name, i32::from(contents.unwrap_or_default()))
+            let contents = self.probe_directory(&name, PathBuf::from(&name)).await;
+            (name, contents)
         });
-        let (volumes, paths) = tokio::join!(volumes, join_all(paths));
-        let volumes = volumes.ok_or("listing its volumes timed out")?;
-        let volumes = volumes.map_err(|error| format!("cannot list its volumes: {error}"))?;
+        let (volumes, paths) = tokio::join!(self.report_volumes(), join_all(paths));
+        let volumes = volumes?;
         let size_bytes = self.volume_sizes().into_iter().collect();
         Ok(DataReport { volumes, host_paths: paths.into_iter().collect(), size_bytes })
+    }
+
+    async fn report_volumes(&self) -> Result<Vec<VolumeReport>, String> {
+        let volumes = self.0.node.volumes.clone();
+        let list = move || {
+            let with_directory = |report: VolumeReport| (volumes.bound_directory(&report.name), report);
+            volumes.report().map(|reports| Vec::from_iter(reports.into_iter().map(with_directory)))
+        };
+        let listed = self.0.probes.listings.run("report", PROBE_TIMEOUT, list).await;
+        let listed = listed.ok_or("listing its volumes timed out")?;
+        let listed = listed.map_err(|error| format!("cannot list its volumes: {error}"))?;
+        let probed = listed.into_iter().map(|(directory, mut report)| async move {
+            if let Some(directory) = directory {
+                report.host_contents = Some(self.probe_directory(&report.name, directory).await);
+            }
+            report
+        });
+        Ok(join_all(probed).await)
+    }
+
+    /// Returns the `DataContents` of a volume's host directory.
+    async fn probe_directory(&self, name: &str, path: PathBuf) -> i32 {
+        let probe = move || host_paths::probe(&path);
+        self.0.probes.host_paths.run(name, PROBE_TIMEOUT, probe).await.unwrap_or_default().into()
     }
 
     async fn counters(&self, service_id: &str, task_ids: Vec<String>) -> ServiceCounters {

@@ -94,6 +94,7 @@ fn observe(harness: &mut TestHarness, node: NodeId, found: &[(&str, Option<&str>
         contents: Contents::Data,
         stack: stack.map(str::to_owned),
         imported_at: None,
+        host_contents: None,
     });
     let state = &harness.state;
     let transaction = volumes::observe(state, node, state.version(), &BTreeSet::new(), found.collect());

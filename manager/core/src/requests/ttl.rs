@@ -143,6 +143,7 @@ mod tests {
             contents: Contents::Data,
             stack: Some("pr".into()),
             imported_at: None,
+            host_contents: None,
         };
         harness.apply(&observe(
             &harness.state,

@@ -22,7 +22,6 @@ use crate::{
         derived::{
             claims,
             tasks::{holds_node, is_live},
-            volume_binding::kept_volumes,
         },
     },
     volumes,
@@ -177,7 +176,7 @@ impl<'a> News<'a> {
             return true;
         }
         // Those of global services have their nodes, and others may return to their data.
-        let may_be_bound = task.node.is_some() || kept_volumes(&task.spec.task).next().is_some();
+        let may_be_bound = task.node.is_some() || claims::claims(&task.spec).any(|claim| claim.binds);
         let mut are_free = !may_be_bound;
         for task in group.iter().filter(|_| may_be_bound) {
             let [was, is] = [before, now].map(|state| bonds(state, task));

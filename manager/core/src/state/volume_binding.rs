@@ -7,7 +7,7 @@ use super::{
     Event, ObjectId, State,
     apply::put,
     derived::{
-        claims::{claims, is_host_path, mounted_name},
+        claims::{is_host_path, mounted_name},
         nodes::is_available,
         tasks::is_live,
         volume_binding::kept_volumes,
@@ -59,14 +59,14 @@ impl State {
         spec: &'a ServiceSpec,
         slot: SlotKey,
     ) -> impl Iterator<Item = (&'a str, NodeId)> {
-        claims(spec).filter(|claim| claim.binds).filter_map(move |claim| {
+        self.claims(spec).filter(|claim| claim.binds).filter_map(move |claim| {
             let key = VolumeBindingKey { service: spec.name.clone(), slot, volume: claim.source.to_owned() };
             let node = self.homes.get(&key)?.node;
             let is_local = || {
                 let copy = key.name().and_then(|name| self.volume(&name, node));
                 self.probes_paths(node) && copy.is_none_or(|copy| copy.contents != Contents::External)
             };
-            (!is_host_path(claim.source) || is_local()).then_some((claim.source, node))
+            (!claim.is_on_host() || is_local()).then_some((claim.source, node))
         })
     }
 
@@ -123,7 +123,7 @@ impl State {
     }
 
     fn settle_down(&mut self, task: &Task) {
-        for claim in claims(&task.spec).filter(|claim| claim.binds) {
+        for claim in self.claims(&task.spec).filter(|claim| claim.binds) {
             if self.records_volumes() || !is_host_path(claim.source) {
                 self.bind(task, claim.source);
             }
@@ -178,7 +178,7 @@ impl State {
     /// Forgets the oldest homes of a task's slot, if there are too many.
     fn trim_slot(&mut self, task: &Task) {
         let current = if self.records_volumes() {
-            claims(&task.spec).count()
+            self.claims(&task.spec).count()
         } else {
             kept_volumes(&task.spec.task).count()
         };

@@ -3,12 +3,12 @@
 use super::{
     State,
     derived::{
-        claims::{claims, has_data, is_host_path, mounted_name, named_sources},
+        claims::{has_data, is_host_path, mounted_name, named_sources},
         nodes::is_available,
         tasks::{holds_node, is_live, runs},
         volume_usage::{is_mounted, owner_of_new_copy, tasks_on_copy},
     },
-    records::volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord},
+    records::volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord},
 };
 use proto::model::{
     Id, MountKind, NodeId, ServiceSpec, SlotKey, Task, TaskId, TaskState, cluster::VOLUMES_LEVEL,
@@ -121,7 +121,7 @@ impl State {
         let node = task.node.and_then(|node| self.node(node)).filter(|_| self.records_volumes());
         let Some(node) = node.cloned() else { return };
         for (source, mount) in named_sources(&task.spec) {
-            let claim = claims(&task.spec).find(|claim| claim.source == source && claim.binds);
+            let claim = self.claims(&task.spec).find(|claim| claim.source == source && claim.binds);
             let name = mounted_name(source, &task.spec.name, task.slot);
             let Some(name) = name.filter(|name| claim.is_some() || !is_host_path(name)) else { continue };
             let mut record = self.volume(&name, node.id).cloned().unwrap_or_else(|| VolumeRecord {
@@ -131,7 +131,13 @@ impl State {
             if record.owner == Owner::None && stack_of(&task.spec.labels).is_some() {
                 record.owner = owner_of_new_copy(self, &name, Some(&task.spec));
             }
-            if matches!(&mount.kind, MountKind::Volume { options, .. } if options.is_elsewhere()) {
+            let is_device = self.claims(&task.spec).any(|claim| claim.source == source && claim.is_device);
+            if is_device && record.storage == Storage::Named {
+                record.storage = Storage::HostDirectory;
+            }
+            if !is_device
+                && matches!(&mount.kind, MountKind::Volume { options, .. } if options.is_elsewhere())
+            {
                 record.contents = Contents::External;
             } else if record.contents == Contents::Empty && !mount.read_only {
                 (record.contents, record.is_observed) = (Contents::Data, false);
@@ -159,7 +165,7 @@ impl State {
                 self.put_volume(VolumeRecord {
                     contents: Contents::Empty,
                     is_provided: copy.is_provided
-                        && claims(&task.spec).any(|it| it.source == source && it.creates),
+                        && self.claims(&task.spec).any(|it| it.source == source && it.creates),
                     ..copy.clone()
                 });
             }
@@ -176,8 +182,8 @@ impl State {
         tasks.dedup_by_key(|task| (task.service, task.slot));
         for task in &tasks {
             // The volumes are bound already, unless the user has left them.
-            let paths = claims(&task.spec).filter(|claim| claim.binds && is_host_path(claim.source));
-            let mut volumes = claims(&task.spec).filter(|claim| !is_host_path(claim.source));
+            let paths = self.claims(&task.spec).filter(|claim| claim.binds && is_host_path(claim.source));
+            let mut volumes = self.claims(&task.spec).filter(|claim| !is_host_path(claim.source));
             let is_at_home = self.homes_of(&task.spec, task.slot).any(|(_, node)| Some(node) == task.node);
             if is_live(task) || is_at_home || volumes.next().is_none() {
                 self.record_copies(task);
@@ -201,9 +207,19 @@ impl State {
         }
     }
 
+    /// Binds running tasks to the volumes that are host directories, when the cluster reaches the level at which those hold tasks.
+    pub(super) fn bind_existing_devices(&mut self) {
+        let has_run = |task: &&Arc<Task>| is_live(task) && task.status.running_at.is_some();
+        for task in self.tasks().filter(has_run).cloned().collect::<Vec<_>>() {
+            for claim in self.claims(&task.spec).filter(|claim| claim.is_device && claim.binds) {
+                self.bind(&task, claim.source);
+            }
+        }
+    }
+
     /// Abandons the copies that would hold a slot after `service leave-data`. `homes` are the nodes that it was bound to.
     pub(super) fn abandon_copies(&mut self, spec: &ServiceSpec, slot: SlotKey, homes: &[NodeId]) {
-        for claim in claims(spec).filter(|claim| claim.binds || homes.is_empty()) {
+        for claim in self.claims(spec).filter(|claim| claim.binds || homes.is_empty()) {
             let Some(name) = mounted_name(claim.source, &spec.name, slot) else { continue };
             let is_left = |copy: &&VolumeRecord| {
                 let mut tasks = tasks_on_copy(self, &copy.name, copy.node);

@@ -72,7 +72,7 @@ pub(crate) fn locate<'a>(
         moves |= !nodes.contains(&home);
         location.require(state, &name, nodes)?;
     }
-    for claim in claims(spec).filter(|claim| moves && !claim.binds) {
+    for claim in claims(spec).filter(|claim| moves && !claim.binds && !claim.is_device) {
         let Some(name) = mounted_name(claim.source, &spec.name, slot) else { continue };
         let search = Search { sharing, spec, name: &name };
         location.require(state, &name, search.sources(|copy| copy.contents != Contents::Empty))?;
@@ -133,6 +133,13 @@ impl Search<'_, '_> {
         let Self { sharing, spec, name } = *self;
         let (sharers, partners) = (sharing.sharers(spec, name), sharing.partners(spec, name));
         let is_own = is_of_one_slot(claim.source);
+        // A node creates such a volume at its first use, so the records do not show which nodes have the directory.
+        if claim.is_device
+            && (!claim.binds && partners.is_empty()
+                || !self.copies(|copy| copy.contents == Contents::External).is_empty())
+        {
+            return Ok(Nodes::new());
+        }
         if sharing.is_external(name) {
             let mounted = self.sources(|copy| copy.contents == Contents::External);
             if !mounted.is_empty() {

@@ -9,10 +9,10 @@ use crate::{
             claims::{claims, host_paths, is_host_path},
             volume_usage::{owner_of_new_copy, tasks_on_copy},
         },
-        records::volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord, hostname},
+        records::volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord, hostname},
     },
 };
-use proto::model::{Node, NodeId, Timestamp};
+use proto::model::{Node, NodeId, Timestamp, cluster::STORAGE_LEVEL};
 use std::collections::BTreeSet;
 
 /// The number of a node's records that are kept for host paths which no service mounts. A deployment probes its paths before it
@@ -30,6 +30,8 @@ pub struct Observation {
     pub stack: Option<String>,
     /// When it was last imported.
     pub imported_at: Option<Timestamp>,
+    /// The contents of the host directory that the volume binds, if any.
+    pub host_contents: Option<Contents>,
 }
 
 /// Returns the changes that make a node's records match its inventory.
@@ -84,9 +86,16 @@ fn updated(state: &State, node: &Node, known: Option<&VolumeRecord>, found: Obse
     if is_new_import && (record.status != Status::Used || users(state, &record).is_empty()) {
         record.status = Status::Imported;
     }
+    let host_contents = found.host_contents.filter(|_| state.has_level(STORAGE_LEVEL));
+    if host_contents.is_some() {
+        record.storage = Storage::HostDirectory;
+    } else if record.storage == Storage::HostDirectory {
+        record.storage = Storage::Named;
+    }
+    let contents = host_contents.unwrap_or(found.contents);
     VolumeRecord {
         hostname: hostname(node),
-        contents: found.contents,
+        contents,
         imported_at: found.imported_at,
         is_observed: true,
         ..record

@@ -23,6 +23,7 @@ mod copy;
 mod device;
 mod events;
 mod filling;
+mod host_directories;
 mod image_root;
 mod import_mark;
 mod local;
@@ -204,9 +205,9 @@ impl Volumes {
             .join(DATA)
     }
 
-    /// Returns the directory that contains a named volume's data and records.
+    /// Returns the directory that contains the data and records of a named volume or a host path.
     pub(crate) fn directory_of(&self, name: &str) -> PathBuf {
-        self.named.join(name)
+        self.named.join(host_directories::directory_name(name))
     }
 
     /// The plugins whose volumes there may be.

@@ -1,8 +1,8 @@
 //! The named volumes of a node, as people see, make and remove them.
 
 use super::{
-    DATA, Origin, REMOVING, Volumes, import_mark::ImportMark, locked, put_back, record::Record, removal_mark,
-    remove_copies, standalone_mark,
+    DATA, Origin, REMOVING, Volumes, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, locked,
+    put_back, record::Record, removal_mark, remove_copies, standalone_mark,
 };
 use crate::OwnEvents;
 use proto::model::{
@@ -157,7 +157,9 @@ impl NamedVolumes {
         let mut volumes = Vec::new();
         for entry in entries {
             let name = entry.map_err(failed("list", folder))?.file_name().to_string_lossy().into_owned();
-            volumes.extend(self.find(&name)?);
+            if !name.starts_with(HIDDEN_PREFIX) {
+                volumes.extend(self.find(&name)?);
+            }
         }
         Ok(volumes)
     }

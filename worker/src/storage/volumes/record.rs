@@ -68,6 +68,11 @@ impl Record {
         }
     }
 
+    /// Returns the host directory that the volume binds.
+    pub fn host_directory(&self) -> Option<&str> {
+        self.device.as_ref()?.host_directory()
+    }
+
     /// What the volume is, for people: also for those who may not log in to its server.
     pub fn shown(&self) -> String {
         match (&self.device, &self.plugin) {

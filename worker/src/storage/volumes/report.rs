@@ -1,6 +1,8 @@
 //! Describes the named volumes for the leader's records.
 
-use super::{DATA, REMOVING, Volumes, import_mark::ImportMark, local, record::Record};
+use super::{
+    DATA, REMOVING, Volumes, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, local, record::Record,
+};
 use proto::{
     model::{mount_options::ANONYMOUS_LABEL, stack::stack_of},
     wire::{DataContents, VolumeReport},
@@ -37,6 +39,7 @@ fn report(dir: &Path) -> Option<VolumeReport> {
     if [DATA, REMOVING, DATA].iter().all(|content| is_missing(&dir.join(content))) {
         return None;
     }
+    let name = dir.file_name()?.to_str().filter(|name| !name.starts_with(HIDDEN_PREFIX))?;
     let record = Record::read(dir);
     let contents = match &record {
         Ok(record) if record.labels.contains_key(ANONYMOUS_LABEL) => return None,
@@ -47,10 +50,11 @@ fn report(dir: &Path) -> Option<VolumeReport> {
     let (mark, labels) = (ImportMark::read(dir), record.unwrap_or_default().labels);
     let stack = mark.as_ref().and_then(|mark| mark.stack.as_deref()).or(stack_of(&labels));
     Some(VolumeReport {
-        name: dir.file_name()?.to_str()?.to_owned(),
+        name: name.to_owned(),
         contents: contents.into(),
         stack: stack.unwrap_or_default().to_owned(),
         imported_at: mark.as_ref().map(|mark| mark.at),
+        host_contents: None,
     })
 }
 

@@ -14,7 +14,10 @@ use super::{
     invariants::{ports::PortNumber, route_claims::check_cluster_put},
     records::catalog_change::CatalogError,
 };
-use proto::model::{Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Service, cluster::HOMES_LEVEL};
+use proto::model::{
+    Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Service,
+    cluster::{HOMES_LEVEL, STORAGE_LEVEL},
+};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -281,7 +284,7 @@ impl State {
         let last_vni = self.cluster.as_ref().map_or(cluster.last_vni, |known| known.last_vni);
         let knows_homes = |known: &Arc<Cluster>| known.feature_level >= HOMES_LEVEL;
         let knew_homes = self.cluster.as_ref().is_some_and(knows_homes);
-        let recorded_volumes = self.records_volumes();
+        let (recorded_volumes, bound_devices) = (self.records_volumes(), self.has_level(STORAGE_LEVEL));
         let has_same_sites = |known: &Arc<Cluster>| {
             known.spec.edge == cluster.spec.edge
                 && known.dns.zones == cluster.dns.zones
@@ -296,6 +299,9 @@ impl State {
         }
         if !recorded_volumes && self.records_volumes() {
             self.record_existing_volumes();
+        }
+        if !bound_devices && self.has_level(STORAGE_LEVEL) {
+            self.bind_existing_devices();
         }
         put(ObjectId::Cluster)
     }

@@ -3,7 +3,8 @@
 use super::volume_binding::{is_of_one_slot, is_of_one_task, kept, shown};
 use crate::state::State;
 use proto::model::{
-    Mount, MountKind, Name, ServiceMode, ServiceSpec, SlotKey, Template, host_path::normalize,
+    Mount, MountKind, Name, ServiceMode, ServiceSpec, SlotKey, Template, cluster::STORAGE_LEVEL,
+    host_path::normalize, mount_options::ANYWHERE_LABEL,
 };
 use std::{collections::BTreeSet, path::Path};
 
@@ -21,22 +22,53 @@ const PROBED_SLOTS_MAX: u32 = 64;
 pub(crate) struct Claim<'a> {
     /// The name or path in the spec, with its templates.
     pub source: &'a str,
-    /// Whether a slot is bound to the copy that it has run on: true of volumes and of writable host paths.
+    /// Whether a slot is bound to the copy that it has run on: true of volumes and of writable host directories.
     pub binds: bool,
     /// Whether a node creates it if it is missing.
     pub creates: bool,
+    /// Whether it is a volume that binds a host directory, which may be on a network file system.
+    pub is_device: bool,
+}
+
+impl<'a> Claim<'a> {
+    /// Returns the claim of a mount, if it has one.
+    pub fn of(mount: &'a Mount) -> Option<Self> {
+        match &mount.kind {
+            MountKind::Bind { source, options } => {
+                let is_system = SYSTEM_PATHS.iter().any(|system| Path::new(source).starts_with(system));
+                let claim = Claim {
+                    source,
+                    binds: !mount.read_only,
+                    creates: options.create_source,
+                    is_device: false,
+                };
+                (!options.anywhere && !is_system && !is_of_one_task(source)).then_some(claim)
+            }
+            MountKind::Volume { name: Some(source), options } if options.host_directory().is_some() => {
+                let claim = Claim { source, binds: !mount.read_only, creates: true, is_device: true };
+                (!options.says(ANYWHERE_LABEL) && !is_of_one_task(source)).then_some(claim)
+            }
+            _ => kept(mount).map(|source| Claim { source, binds: true, creates: true, is_device: false }),
+        }
+    }
+
+    /// Returns whether it names a directory of the host, by its path or as a device.
+    pub fn is_on_host(self) -> bool {
+        self.is_device || is_host_path(self.source)
+    }
 }
 
 /// Returns the claims of a spec.
 pub(crate) fn claims(spec: &ServiceSpec) -> impl Iterator<Item = Claim<'_>> {
-    spec.task.container.mounts.iter().filter_map(|mount| match &mount.kind {
-        MountKind::Bind { source, options } => {
-            let is_system = SYSTEM_PATHS.iter().any(|system| Path::new(source).starts_with(system));
-            let claim = Claim { source, binds: !mount.read_only, creates: options.create_source };
-            (!options.anywhere && !is_system && !is_of_one_task(source)).then_some(claim)
-        }
-        _ => kept(mount).map(|source| Claim { source, binds: true, creates: true }),
-    })
+    spec.task.container.mounts.iter().filter_map(Claim::of)
+}
+
+impl State {
+    /// Returns the claims that exist at the cluster's feature level. Rules that run when an entry is applied must use these.
+    pub(crate) fn claims<'a>(&self, spec: &'a ServiceSpec) -> impl Iterator<Item = Claim<'a>> + use<'a> {
+        let has_devices = self.has_level(STORAGE_LEVEL);
+        claims(spec).filter(move |claim| has_devices || !claim.is_device)
+    }
 }
 
 /// Returns every mount of a named volume or host path with its source, including those that are not claims.

@@ -1,7 +1,7 @@
 //! The tasks that mount a copy of a volume, and the stack that owns it.
 
 use super::{
-    claims::{claims, first_slot, is_host_path, mounted_name, named_sources},
+    claims::{first_slot, is_host_path, mounted_name, named_sources},
     tasks::runs,
 };
 use crate::state::{
@@ -41,7 +41,8 @@ pub(crate) fn required_by(state: &State, task: &Task) -> Vec<String> {
             || state.homes_of(&task.spec, task.slot).any(|(bound, home)| bound == source && home == node);
         (is_expected && copy.contents != Contents::External).then(|| copy.name.clone())
     };
-    claims(&task.spec)
+    state
+        .claims(&task.spec)
         .map(|claim| claim.source)
         .filter(|source| !is_host_path(source))
         .filter_map(required)

@@ -1,7 +1,7 @@
 //! The replicated record of one copy of a volume or host path.
 
 use crate::state::State;
-use proto::model::{Node, NodeId, Timestamp};
+use proto::model::{Node, NodeId, Timestamp, host_path::is_host_path};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -30,6 +30,27 @@ pub struct VolumeRecord {
     pub imported_at: Option<Timestamp>,
     /// Whether its owner's Compose file declares it as `external`, so that it is never removed with the stack.
     pub is_declared_external: bool,
+    /// Where its files are. Needs feature level 14.
+    #[serde(default, skip_serializing_if = "Storage::is_default")]
+    pub storage: Storage,
+}
+
+/// Where a node stores the files of a copy.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Storage {
+    /// As the name implies: a volume in the data directory, or a host path at that path.
+    #[default]
+    Named,
+    /// In the host directory that the volume binds.
+    HostDirectory,
+    /// In the data directory, because a host directory was moved or restored to this node.
+    Moved,
+}
+
+impl Storage {
+    fn is_default(&self) -> bool {
+        *self == Self::Named
+    }
 }
 
 /// The owner of a volume.
@@ -114,6 +135,16 @@ impl VolumeRecord {
             is_provided: false,
             imported_at: None,
             is_declared_external: false,
+            storage: Storage::Named,
+        }
+    }
+
+    /// Returns whether its files are in a directory that belongs to the user, which is never renamed or removed.
+    pub fn is_host_directory(&self) -> bool {
+        match self.storage {
+            Storage::Named => is_host_path(&self.name),
+            Storage::HostDirectory => true,
+            Storage::Moved => false,
         }
     }
 

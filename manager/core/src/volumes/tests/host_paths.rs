@@ -1,6 +1,7 @@
 //! Bind mounts.
 
 use super::*;
+use proto::model::{VolumeDevice, VolumeOptions, cluster::STORAGE_LEVEL};
 
 #[test]
 fn tasks_go_to_the_node_that_has_the_source() {
@@ -114,5 +115,34 @@ fn nested_paths_of_a_stack_share_a_node() {
         let services = [("a", paths[0]), ("b", paths[1])]
             .map(|(name, path)| harness.start(service(name).of_stack("media").mount(directory_at(path))));
         assert_eq!(services.map(|service| harness.nodes_of(service)).concat(), nodes, "{paths:?}");
+    }
+}
+
+#[test]
+fn a_volume_that_binds_a_directory_holds_its_task_unless_that_is_on_a_network() {
+    for (contents, nodes) in [(Contents::Data, [0]), (Contents::External, [2])] {
+        for level in [STORAGE_LEVEL - 1, STORAGE_LEVEL] {
+            let mut harness = cluster();
+            harness.edit_cluster(|cluster| cluster.feature_level = level);
+            harness.add(node(9).manager());
+            harness.drain(id(9));
+            let advertise = |harness: &mut TestHarness, level| {
+                harness.edit_node(id(9), |node| node.description.as_mut().unwrap().feature_level = level);
+            };
+            advertise(&mut harness, level);
+            let device = VolumeDevice { kind: "none".into(), source: PATH.into(), options: "bind".into() };
+            let options = VolumeOptions { device: Some(device), ..Default::default() };
+            let db =
+                harness.start(service("db").mount(MountKind::Volume { name: Some("db".into()), options }));
+            assert_eq!(harness.state.bound_to("db", id(1)).count(), usize::from(level == STORAGE_LEVEL));
+            advertise(&mut harness, STORAGE_LEVEL);
+            harness.edit_cluster(|cluster| cluster.feature_level = STORAGE_LEVEL);
+            harness.observe(
+                1,
+                [Observation { host_contents: Some(contents), ..found("db", Contents::External) }],
+            );
+            harness.evacuate(1);
+            assert_eq!(harness.nodes_of(db), nodes, "{contents:?}, started at level {level}");
+        }
     }
 }

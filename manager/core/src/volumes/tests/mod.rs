@@ -26,7 +26,7 @@ fn id(node: u128) -> NodeId {
 }
 
 fn found(name: &str, contents: Contents) -> Observation {
-    Observation { name: name.into(), contents, stack: None, imported_at: None }
+    Observation { name: name.into(), contents, stack: None, imported_at: None, host_contents: None }
 }
 
 fn imported(name: &str) -> Observation {

@@ -3,7 +3,7 @@
 //! A named volume is a folder of one node, so a task that moves finds another, empty one. That is the end of a database. So
 //! the next task of a slot returns to where the one before ran, and waits while it can't. Free are
 //!
-//! - volumes that show what is elsewhere, such as a server's folder (`volume-opt`), or are a plugin's (`volume-driver`);
+//! - volumes of a network file system (`volume-opt`) or a plugin; [`claims`](super::claims) covers those that bind a host directory;
 //! - volumes that begin anew with each task: without a name, or named after the task;
 //! - volumes of which a person says by a label of the mount that any node will do ([`ANYWHERE_LABEL`]): a cache, or one that was
 //!   made by hand on each node to show the same server;
