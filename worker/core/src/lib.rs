@@ -47,6 +47,7 @@ pub mod edge;
 pub mod etc_files;
 pub mod growth;
 pub mod health;
+pub mod host_directory;
 pub mod idleness;
 pub mod known;
 pub mod lifecycle;

@@ -73,6 +73,10 @@ impl Executor {
 
     /// Takes over all containers that ran before the daemon started.
     pub(crate) fn adopt(&mut self, containers: Vec<(Task, Running)>) {
+        // An older daemon wrote no marks. The thread is detached, because a network mount may hang.
+        let (volumes, tasks) =
+            (self.node.volumes.clone(), Vec::from_iter(containers.iter().map(|(task, _)| task.clone())));
+        std::thread::spawn(move || tasks.iter().for_each(|task| volumes.mark_directories(task, true)));
         for (task, running) in containers {
             freeze::adopt(&self.node, &task);
             self.node.runs.begin(task.id, &running, running.is_paused());

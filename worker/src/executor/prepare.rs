@@ -24,6 +24,7 @@ use crate::{
     },
     ledger::{Holding, LedgerError},
     network::networks::NetworkFault,
+    storage::volumes::DirectoryError,
 };
 use proto::model::{Mount, MountKind, PULL_FAILED, ProbeKind, ServiceSpec, Task, TaskNetwork, TaskReason};
 use std::{
@@ -69,6 +70,8 @@ pub(super) enum PrepareError {
          {node} {volume}`; to start without the data: shoal service leave-data {slot}"
     )]
     VolumeVanished { volume: String, node: String, slot: String },
+    #[error("{cause}; to start without the data: shoal service leave-data {slot}")]
+    Directory { cause: DirectoryError, slot: String },
     #[error("cannot look up image `{image}` on this node")]
     Resolve {
         image: String,
@@ -216,11 +219,21 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
     }
 
     /// Fails if a volume that holds the task's data would be recreated empty.
-    fn check_required_volumes(&self) -> Result<(), PrepareError> {
-        let vanished = self.task.required_volumes.iter().find(|name| self.node.volumes.has_vanished(name));
-        let Some(volume) = vanished.cloned() else { return Ok(()) };
-        let slot = format!("{}.{}", self.task.spec.name, self.task.slot);
-        Err(PrepareError::VolumeVanished { volume, node: self.node.description.hostname.clone(), slot })
+    async fn check_required_volumes(&self) -> Result<(), PrepareError> {
+        for volume in self.task.required_volumes.iter().cloned() {
+            let slot = format!("{}.{}", self.task.spec.name, self.task.slot);
+            if self.node.volumes.has_vanished(&volume) {
+                return Err(PrepareError::VolumeVanished {
+                    volume,
+                    node: self.node.description.hostname.clone(),
+                    slot,
+                });
+            }
+            let volumes = self.node.volumes.clone();
+            let checked = self.unless_cancelled(blocking(move || volumes.check_directory(&volume))).await?;
+            checked.map_err(|cause| PrepareError::Directory { cause, slot })?;
+        }
+        Ok(())
     }
 
     async fn carry_out(&self) -> Result<Prepared, PrepareError> {
@@ -239,13 +252,17 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         host_ports::check_publishable(&self.node.network, &ports).await?;
         let image = self.image_source().await?;
         self.go_on()?;
-        self.check_required_volumes()?;
+        self.check_required_volumes().await?;
         (self.progress)("preparing volumes and network".into(), None);
         // The one mostly waits for the disk, the other for the kernel.
         let inputs = self.furnish(image, standalone.map(|it| &it.options));
         let (mut has, connection) =
             both(self.cancel, inputs, self.connect(users.clone(), standalone)).await?;
         self.go_on()?;
+        if !self.task.spec.task.container.mounts.is_empty() {
+            let (volumes, task) = (self.node.volumes.clone(), self.task.clone());
+            blocking(move || volumes.mark_directories(&task, false)).await;
+        }
         let project_mounts = match self.is_restart() {
             // The first run has filled the volumes.
             true => Vec::new(),

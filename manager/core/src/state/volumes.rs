@@ -11,7 +11,8 @@ use super::{
     records::volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord},
 };
 use proto::model::{
-    Id, MountKind, NodeId, ServiceSpec, SlotKey, Task, TaskId, TaskState, cluster::VOLUMES_LEVEL,
+    Id, MountKind, NodeId, ServiceSpec, SlotKey, Task, TaskId, TaskState,
+    cluster::{STORAGE_LEVEL, VOLUMES_LEVEL},
     stack::stack_of,
 };
 use std::sync::Arc;
@@ -48,6 +49,12 @@ impl State {
     pub(crate) fn probes_paths(&self, node: NodeId) -> bool {
         let description = self.node(node).and_then(|node| node.description.as_ref());
         description.is_none_or(|description| description.feature_level >= VOLUMES_LEVEL)
+    }
+
+    /// Returns false if the cluster or a node is too old to treat host directories as volumes.
+    pub(crate) fn manages_directories(&self, node: NodeId) -> bool {
+        let description = self.node(node).and_then(|node| node.description.as_ref());
+        self.has_level(STORAGE_LEVEL) && description.is_none_or(|it| it.feature_level >= STORAGE_LEVEL)
     }
 
     pub(super) fn change_volume(&mut self, change: &VolumeChange) {

@@ -93,6 +93,14 @@ fn updated(state: &State, node: &Node, known: Option<&VolumeRecord>, found: Obse
         record.storage = Storage::Named;
     }
     let contents = host_contents.unwrap_or(found.contents);
+    // Removing the stack and recreating its directory is how a user starts over.
+    if record.is_host_directory()
+        && contents == Contents::Empty
+        && record.status == Status::Used
+        && users(state, &record).is_empty()
+    {
+        record.status = Status::Unused;
+    }
     VolumeRecord {
         hostname: hostname(node),
         contents,

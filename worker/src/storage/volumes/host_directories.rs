@@ -16,6 +16,11 @@ pub(super) fn directory_name(name: &str) -> String {
 }
 
 impl Volumes {
+    /// Returns the directory or file of the host that has the files of a volume or host path. It may not exist.
+    pub(crate) fn host_directory(&self, name: &str) -> Option<PathBuf> {
+        if is_host_path(name) { Some(name.into()) } else { self.bound_directory(name) }
+    }
+
     /// Returns the host directory that a named volume binds.
     pub(crate) fn bound_directory(&self, name: &str) -> Option<PathBuf> {
         let dir = Some(self.directory_of(name)).filter(|dir| dir.join(DATA).is_dir())?;

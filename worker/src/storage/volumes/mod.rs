@@ -21,6 +21,7 @@ mod anonymous;
 mod copies;
 mod copy;
 mod device;
+mod directory_mark;
 mod events;
 mod filling;
 mod host_directories;
@@ -38,6 +39,7 @@ mod transfer;
 
 pub use anonymous::KeepError;
 pub use copies::{StepContext, VolumeCopies, VolumeStepError};
+pub(crate) use directory_mark::DirectoryError;
 pub use named::{NamedVolume, NamedVolumeError, NamedVolumes};
 pub(crate) use project_files::Seed;
 pub(crate) use transfer::TransferError;

@@ -1,6 +1,7 @@
 //! Distinguishes a volume that a user removed from one that vanished, for example with its disk.
 
 use super::{DATA, REMOVING, Volumes, report::is_missing};
+use proto::model::host_path::is_host_path;
 use std::{
     fs::{self, File},
     io,
@@ -23,8 +24,11 @@ pub(super) fn clear(volume: &Path) -> io::Result<()> {
 }
 
 impl Volumes {
-    /// Returns whether a volume neither exists nor was removed on purpose. Blocking.
+    /// Returns whether a named volume neither exists nor was removed on purpose. Blocking.
     pub(crate) fn has_vanished(&self, name: &str) -> bool {
+        if is_host_path(name) {
+            return false;
+        }
         // In the order in which a concurrent removal and creation replace one with the next.
         [DATA, REMOVING, FILE, DATA].iter().all(|entry| is_missing(&self.named.join(name).join(entry)))
     }

@@ -1,14 +1,14 @@
 //! The tasks that mount a copy of a volume, and the stack that owns it.
 
 use super::{
-    claims::{first_slot, is_host_path, mounted_name, named_sources},
+    claims::{Claim, first_slot, mounted_name, named_sources},
     tasks::runs,
 };
 use crate::state::{
     State,
     records::volumes::{Contents, Owner, Status, VolumeRecord},
 };
-use proto::model::{NodeId, ServiceSpec, SlotKey, Task, stack::stack_of};
+use proto::model::{NodeId, ServiceSpec, SlotKey, Task, host_path::contains, stack::stack_of};
 use std::collections::BTreeSet;
 
 fn mounts(spec: &ServiceSpec, slot: SlotKey, name: &str) -> bool {
@@ -29,24 +29,26 @@ pub(crate) fn is_mounted(state: &State, copy: &VolumeRecord) -> bool {
     tasks_on_copy(state, &copy.name, copy.node).any(|task| runs(state, task))
 }
 
-/// Returns the local volumes that must already exist on an assigned task's node. Only the node can check that in time: a task
+/// Returns the volumes and host paths that must exist on an assigned task's node. Only the node can check that in time: a task
 /// is replaced long before the next observation.
-///
-/// Host paths are exempt, since deleting the directory is the only way to remove one on purpose.
 pub(crate) fn required_by(state: &State, task: &Task) -> Vec<String> {
     let (Some(node), SlotKey::Replica(_)) = (task.node, task.slot) else { return Vec::new() };
-    let required = |source: &str| {
-        let copy = state.volume(&mounted_name(source, &task.spec.name, task.slot)?, node)?;
-        let is_expected = copy.status == Status::Used
-            || state.homes_of(&task.spec, task.slot).any(|(bound, home)| bound == source && home == node);
+    let required = |claim: Claim<'_>| {
+        let copy = state.volume(&mounted_name(claim.source, &task.spec.name, task.slot)?, node)?;
+        let is_used = copy.status == Status::Used;
+        let is_expected = if claim.is_on_host() {
+            is_used && state.manages_directories(node) && !is_runtime_path(&copy.name)
+        } else {
+            is_used || state.homes_of(&task.spec, task.slot).any(|home| home == (claim.source, node))
+        };
         (is_expected && copy.contents != Contents::External).then(|| copy.name.clone())
     };
-    state
-        .claims(&task.spec)
-        .map(|claim| claim.source)
-        .filter(|source| !is_host_path(source))
-        .filter_map(required)
-        .collect()
+    state.claims(&task.spec).filter_map(required).collect()
+}
+
+/// Returns whether a host path is for sockets and locks, which do not outlive their programs.
+pub(crate) fn is_runtime_path(name: &str) -> bool {
+    ["/run", "/var/run", "/var/lock"].iter().any(|directory| contains(directory, name))
 }
 
 /// Returns the owner of the other copies of a volume, or else that of the services that mount it, including `mounter`.

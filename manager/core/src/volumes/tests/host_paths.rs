@@ -146,3 +146,22 @@ fn a_volume_that_binds_a_directory_holds_its_task_unless_that_is_on_a_network() 
         }
     }
 }
+
+#[test]
+fn a_used_directory_is_required_on_nodes_that_can_check_it() {
+    for (path, level, is_required) in
+        [(PATH, STORAGE_LEVEL, true), (PATH, STORAGE_LEVEL - 1, false), ("/run/db", STORAGE_LEVEL, false)]
+    {
+        let mut harness = cluster();
+        harness.edit_node(id(1), |node| node.description.as_mut().unwrap().feature_level = level);
+        let db = harness.start(service("db").mount(directory_at(path)));
+        assert!(harness.live(db)[0].required_volumes.is_empty());
+        // The disk is not mounted.
+        harness.observe(1, [found(path, Contents::Empty)]);
+        for replicas in [0, 1] {
+            harness.scale(db, replicas);
+            harness.settle();
+        }
+        assert_eq!(*harness.live(db)[0].required_volumes, Vec::from_iter(is_required.then_some(path)));
+    }
+}

@@ -1,0 +1,106 @@
+//! Stores the last use of a volume's host directory in `directory.json`, and checks the directory against it. All functions block.
+
+use super::Volumes;
+use crate::storage::host_paths;
+use proto::{
+    model::{MountKind, SlotKey, Task, Template},
+    wire::DataContents,
+};
+use std::{
+    fs::{self, DirBuilder, File},
+    io::{self, Write},
+    os::unix::fs::{DirBuilderExt, MetadataExt},
+    path::{Path, PathBuf},
+    time::UNIX_EPOCH,
+};
+use tracing::warn;
+use worker_core::{
+    host_directory::{DirectoryMark, Identity, Presence},
+    own_task::is_own,
+};
+
+const FILE: &str = "directory.json";
+const TEMPORARY: &str = ".directory.json";
+
+/// Why a task must not start on a host directory.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DirectoryError {
+    #[error(
+        "`{0}` has vanished from this node, or an empty directory is in its place: mount its disk, or run `shoal volume restore {1}`"
+    )]
+    Vanished(PathBuf, String),
+}
+
+impl Volumes {
+    /// Checks that the host directory of a volume, if it has one, is the one that tasks wrote to.
+    pub(crate) fn check_directory(&self, name: &str) -> Result<(), DirectoryError> {
+        let Some(path) = self.host_directory(name) else { return Ok(()) };
+        let dir = self.directory_of(name);
+        let mark = DirectoryMark { path: path.display().to_string(), ..read(&dir).unwrap_or_default() };
+        let presence = match host_paths::probe(&path) {
+            DataContents::Missing => Presence::Missing,
+            DataContents::Empty => identity(&path).map_or(Presence::Missing, Presence::Empty),
+            DataContents::Data | DataContents::External | DataContents::Unspecified => Presence::Filled,
+        };
+        if mark.has_vanished(presence, &boot_id()) {
+            return Err(DirectoryError::Vanished(path, name.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Marks the directories that a replica writes to. With `only_new`, existing marks stay. A failure is only logged, since a
+    /// full disk must not stop the task.
+    pub(crate) fn mark_directories(&self, task: &Task, only_new: bool) {
+        let is_replica = matches!(task.slot, SlotKey::Replica(_)) && !is_own(task);
+        for mount in task.spec.task.container.mounts.iter().filter(|mount| is_replica && !mount.read_only) {
+            let name = match &mount.kind {
+                MountKind::Bind { source, options } if !options.anywhere => source,
+                MountKind::Volume { name: Some(name), .. } => name,
+                _ => continue,
+            };
+            let dir = self.directory_of(name);
+            let is_of_one_task = Template::is_in(name) || name.contains(&task.id.to_string());
+            if is_of_one_task || only_new && dir.join(FILE).exists() {
+                continue;
+            }
+            let Some(path) = self.host_directory(name).filter(|path| path.is_dir() || path.is_file()) else {
+                continue;
+            };
+            let (path, identity) = (path.display().to_string(), identity(&path).ok());
+            if let Err(error) =
+                write(&dir, &DirectoryMark { path, identity, boot_id: boot_id(), is_retired: false })
+            {
+                warn!(volume = name, %error, "cannot record the use of a host directory");
+            }
+        }
+    }
+}
+
+pub(super) fn identity(path: &Path) -> io::Result<Identity> {
+    fs::metadata(path).map(|found| Identity {
+        inode: found.ino(),
+        created: found.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok()),
+    })
+}
+
+fn boot_id() -> String {
+    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
+}
+
+fn read(dir: &Path) -> Option<DirectoryMark> {
+    serde_json::from_slice(&fs::read(dir.join(FILE)).ok()?).ok()
+}
+
+fn write(dir: &Path, mark: &DirectoryMark) -> io::Result<()> {
+    if read(dir).as_ref() == Some(mark) {
+        return Ok(());
+    }
+    DirBuilder::new().recursive(true).mode(0o711).create(dir)?;
+    // Not the volume's lock, which callers may hold.
+    let lock = File::open(dir)?;
+    lock.lock()?;
+    let mut file = File::create(dir.join(TEMPORARY))?;
+    file.write_all(&serde_json::to_vec(mark)?)?;
+    file.sync_all()?;
+    fs::rename(dir.join(TEMPORARY), dir.join(FILE)).and_then(|()| lock.sync_all())
+}
