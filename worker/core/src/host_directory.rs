@@ -24,6 +24,8 @@ pub struct DirectoryMark {
     pub boot_id: String,
     /// Whether its data has since been moved or restored elsewhere.
     pub is_retired: bool,
+    /// Whether it was on a tmpfs.
+    pub is_in_memory: bool,
 }
 
 /// The current state of a directory.
@@ -41,7 +43,8 @@ impl DirectoryMark {
     /// Returns whether the directory is missing, or an empty one has taken its place, as a bare mount point does. An application
     /// may empty its own directory, and a reboot may clear a temporary one.
     pub fn has_vanished(&self, presence: Presence, boot_id: &str) -> bool {
-        let is_temporary = ["/tmp", "/var/tmp"].iter().any(|directory| contains(directory, &self.path));
+        let is_temporary =
+            self.is_in_memory || ["/tmp", "/var/tmp"].iter().any(|directory| contains(directory, &self.path));
         match presence {
             _ if is_temporary && self.boot_id != boot_id => false,
             Presence::Missing => true,
@@ -55,8 +58,7 @@ impl DirectoryMark {
 mod tests {
     use super::*;
 
-    const STORED: &str =
-        r#"{"path":"/srv/db","identity":{"inode":2,"created":null},"boot_id":"first","is_retired":false}"#;
+    const STORED: &str = r#"{"path":"/srv/db","identity":{"inode":2,"created":null},"boot_id":"first","is_retired":false,"is_in_memory":false}"#;
 
     #[test]
     fn a_missing_directory_and_a_bare_mount_point_have_vanished() {
@@ -68,7 +70,13 @@ mod tests {
 
     #[test]
     fn only_a_reboot_may_clear_a_temporary_directory() {
-        let mark = DirectoryMark { path: "/tmp/cache".into(), ..serde_json::from_str(STORED).unwrap() };
-        assert_eq!(["first", "second"].map(|boot| mark.has_vanished(Presence::Missing, boot)), [true, false]);
+        for (path, is_in_memory) in [("/tmp/cache", false), ("/mnt/ram", true)] {
+            let mark =
+                DirectoryMark { path: path.into(), is_in_memory, ..serde_json::from_str(STORED).unwrap() };
+            assert_eq!(
+                ["first", "second"].map(|boot| mark.has_vanished(Presence::Missing, boot)),
+                [true, false]
+            );
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use proto::model::{
     ContainerSpec, Mount, MountKind, NodeDescription, Task, TaskId, Template, TemplateField,
+    host_path::{contains, is_host_path},
     mount_options::ANONYMOUS_LABEL,
 };
 
@@ -42,11 +43,13 @@ pub fn uses_volume(task: &Task, volume: &str) -> bool {
 /// Whether a service's task mounts a volume on this node. Unlike [`uses_volume`], it distinguishes the slots of a template.
 pub fn mounts_volume(task: &Task, node: &NodeDescription, volume: &str) -> bool {
     task.spec.task.container.mounts.iter().any(|mount| match &mount.kind {
-        MountKind::Volume { name: Some(name), .. } => match name.parse::<Template>() {
-            Ok(template) => template.fill(|field| field.value(task, node)) == volume,
-            Err(_) => may_mean(name, volume),
-        },
-        MountKind::Volume { name: None, .. } | MountKind::Bind { .. } | MountKind::Tmpfs { .. } => false,
+        MountKind::Volume { name: Some(name), .. } | MountKind::Bind { source: name, .. } => {
+            match name.parse::<Template>() {
+                Ok(template) => contains(volume, &template.fill(|field| field.value(task, node))),
+                Err(_) => may_mean(name, volume),
+            }
+        }
+        MountKind::Volume { name: None, .. } | MountKind::Tmpfs { .. } => false,
     })
 }
 
@@ -55,7 +58,10 @@ pub fn mounts_volume(task: &Task, node: &NodeDescription, volume: &str) -> bool 
 pub fn needs_volume(container: &ContainerSpec, volume: &str) -> bool {
     container.mounts.iter().any(|mount| match &mount.kind {
         MountKind::Volume { name: Some(name), .. } => may_mean(name, volume),
-        MountKind::Volume { name: None, .. } | MountKind::Bind { .. } | MountKind::Tmpfs { .. } => false,
+        MountKind::Bind { source, .. } => {
+            contains(volume, source) || is_host_path(volume) && may_mean(source, volume)
+        }
+        MountKind::Volume { name: None, .. } | MountKind::Tmpfs { .. } => false,
     })
 }
 

@@ -92,7 +92,7 @@ impl Containers {
 
     async fn report_data(&self, query: DataQuery) -> Result<DataReport, String> {
         let paths = query.host_paths.into_iter().map(|name| async move {
-            let contents = self.probe_directory(&name, PathBuf::from(&name)).await;
+            let contents = self.probe_directory(&name, None).await;
             (name, contents)
         });
         let (volumes, paths) = tokio::join!(self.report_volumes(), join_all(paths));
@@ -111,7 +111,7 @@ impl Containers {
         let listed = listed.ok_or("listing its volumes timed out")?;
         let listed = listed.map_err(|error| format!("cannot list its volumes: {error}"))?;
         let probed = listed.into_iter().map(|(directory, mut report)| async move {
-            if let Some(directory) = directory {
+            if directory.is_some() {
                 report.host_contents = Some(self.probe_directory(&report.name, directory).await);
             }
             report
@@ -119,9 +119,10 @@ impl Containers {
         Ok(join_all(probed).await)
     }
 
-    /// Returns the `DataContents` of a volume's host directory.
-    async fn probe_directory(&self, name: &str, path: PathBuf) -> i32 {
-        let probe = move || host_paths::probe(&path);
+    /// Returns the `DataContents` of a host path, or of the directory that a volume binds.
+    async fn probe_directory(&self, name: &str, bound: Option<PathBuf>) -> i32 {
+        let (volumes, path) = (self.0.node.volumes.clone(), name.to_owned());
+        let probe = move || host_paths::probe(&bound.unwrap_or_else(|| volumes.effective_path(&path)));
         self.0.probes.host_paths.run(name, PROBE_TIMEOUT, probe).await.unwrap_or_default().into()
     }
 

@@ -81,10 +81,17 @@ impl Containers {
 
     /// Makes an operation's staging directory the data of a volume that no container runs on.
     pub fn commit_volume(&self, copies: &VolumeCopies, operation: &str, request: Commit) -> StepResult {
-        let Commit { volume, keep_as, labels } = request;
+        let Commit { volume, keep_as, labels, in_place } = request;
         let (kept, labels) =
             ((!keep_as.is_empty()).then_some(keep_as.as_str()), labels.into_iter().collect());
-        let is_kept = copies.commit(operation, &volume, kept, labels, &|| self.check_unused(&volume))?;
+        let check_unused = || self.check_unused(&volume);
+        let overwritten = if in_place {
+            copies.commit_in_place(operation, &volume, &keep_as, &check_unused)?
+        } else {
+            None
+        };
+        let is_kept =
+            overwritten.map_or_else(|| copies.commit(operation, &volume, kept, labels, &check_unused), Ok)?;
         info!(operation, volume, keep_as, is_kept, "volume data committed");
         Ok(VolumeStepResult { is_kept, ..Default::default() })
     }

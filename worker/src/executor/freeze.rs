@@ -115,7 +115,12 @@ pub(super) fn adopt(node: &Node, task: &Task) {
 }
 
 fn watch_writers(node: &Node, volumes: &[String]) -> Result<Arc<Watch>, FreezeError> {
-    let directories = volumes.iter().map(|volume| node.volumes.directory_of(volume));
+    let directories = volumes.iter().flat_map(|volume| {
+        let moved = node.volumes.moved_path(volume).map(|moved| moved.data);
+        [Some(node.volumes.directory_of(volume)), moved.or_else(|| node.volumes.host_directory(volume))]
+            .into_iter()
+            .flatten()
+    });
     // A bind mount may use the canonical path.
     let directories: Vec<PathBuf> =
         directories.flat_map(|path| [path.canonicalize().ok(), Some(path)]).flatten().collect();

@@ -134,12 +134,26 @@ pub(super) fn resolve(
         let origin = Origin { layers, target: &mount.target };
         let source = match &mount.kind {
             MountKind::Bind { source, options } => {
-                let path = bind_sources.find(source, &mount.target, options.create_source)?;
+                let (path, subpath) =
+                    match volumes.moved_path(source).filter(|_| usage == VolumeUse::ServiceTask) {
+                        Some(moved) => {
+                            if options.create_source {
+                                let (source_path, target) = (source.clone(), mount.target.clone());
+                                moved.create_subpath().map_err(|source| ResolveError::Source {
+                                    source_path,
+                                    target,
+                                    source,
+                                })?;
+                            }
+                            (moved.data, moved.subpath)
+                        }
+                        None => (bind_sources.find(source, &mount.target, options.create_source)?, None),
+                    };
                 let (propagation, recursion) =
                     (bind_propagation(options, &path, container.path()), options.recursion);
                 let origin = StagedOrigin::Path(path);
                 let (at, is_containers) = (at.clone(), false);
-                resolved.staged.push(StagedMount { at, origin, subpath: None, propagation, is_containers });
+                resolved.staged.push(StagedMount { at, origin, subpath, propagation, is_containers });
                 ResolvedSource::Bind { path: container.staged(number), propagation, recursion }
             }
             MountKind::Volume { name, options } => {

@@ -41,7 +41,7 @@ impl Mirror {
             self.index.pass = None;
         }
         let id = self.index.begin(Instant::now(), SystemTime::now());
-        let mut sink = LocalSink { replica, buffer: vec![0; BLOCK_BYTES] };
+        let mut sink = LocalSink::new(replica);
         let totals = scan(source, &mut self.index, &mut sink, pass)?;
         sink.replica.complete(id)?;
         self.index.complete(id);
@@ -49,9 +49,15 @@ impl Mirror {
     }
 }
 
-struct LocalSink {
-    replica: Replica,
+pub(super) struct LocalSink {
+    pub replica: Replica,
     buffer: Vec<u8>,
+}
+
+impl LocalSink {
+    pub fn new(replica: Replica) -> Self {
+        Self { replica, buffer: vec![0; BLOCK_BYTES] }
+    }
 }
 
 impl Sink for LocalSink {

@@ -11,6 +11,7 @@ mod blocks;
 mod index;
 mod local;
 mod meter;
+mod overwrite;
 mod receiver;
 mod replica;
 mod scan;
@@ -20,6 +21,7 @@ mod tests;
 mod wire;
 
 pub use local::Mirror;
+pub use overwrite::overwrite;
 pub use receiver::receive;
 pub use sender::Sender;
 

@@ -119,6 +119,11 @@ impl Replica {
         self.starts.is_empty()
     }
 
+    /// Whether the current directory has an entry.
+    pub fn has(&self, name: &CStr) -> bool {
+        !matches!(self.walk.folder().and_then(|directory| stat_at(directory, name)), Err(Errno::NOENT))
+    }
+
     pub fn apply(&mut self, change: &Change) -> Result<(), MirrorError> {
         let applied = match change {
             Change::Enter(name) => self.enter(name),

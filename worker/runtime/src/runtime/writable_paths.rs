@@ -31,9 +31,8 @@ fn writable_paths(mounts: &[Mount], staged: &[StagedMount]) -> Vec<PathBuf> {
             None => Some(source.clone()),
             Some(StagedOrigin::Path(path)) => Some(path.clone()),
             Some(StagedOrigin::Beneath(beneath)) => Some(beneath.root.clone()),
-            Some(StagedOrigin::Device(_) | StagedOrigin::Layers { .. } | StagedOrigin::Container { .. }) => {
-                None
-            }
+            Some(StagedOrigin::Device(device)) => device.host_directory().map(PathBuf::from),
+            Some(StagedOrigin::Layers { .. } | StagedOrigin::Container { .. }) => None,
         }
     };
     mounts.iter().filter_map(path).collect()

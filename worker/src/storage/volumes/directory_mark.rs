@@ -2,8 +2,9 @@
 
 use super::Volumes;
 use crate::storage::host_paths;
+use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use proto::{
-    model::{MountKind, SlotKey, Task, Template},
+    model::{MountKind, SlotKey, Task, Template, host_path::contains},
     wire::DataContents,
 };
 use std::{
@@ -29,6 +30,12 @@ pub(crate) enum DirectoryError {
         "`{0}` has vanished from this node, or an empty directory is in its place: mount its disk, or run `shoal volume restore {1}`"
     )]
     Vanished(PathBuf, String),
+    #[error(
+        "`{0}` is outdated, because its data was moved or restored elsewhere: adopt the current copy, or delete `{1}` to use these files"
+    )]
+    Retired(PathBuf, PathBuf),
+    #[error("a restore into `{0}` was interrupted, and is not rolled back yet: see the node's log")]
+    Interrupted(PathBuf),
 }
 
 impl Volumes {
@@ -37,6 +44,12 @@ impl Volumes {
         let Some(path) = self.host_directory(name) else { return Ok(()) };
         let dir = self.directory_of(name);
         let mark = DirectoryMark { path: path.display().to_string(), ..read(&dir).unwrap_or_default() };
+        if mark.is_retired {
+            return Err(DirectoryError::Retired(path, dir.join(FILE)));
+        }
+        if self.has_interrupted_overwrite(&path) {
+            return Err(DirectoryError::Interrupted(path));
+        }
         let presence = match host_paths::probe(&path) {
             DataContents::Missing => Presence::Missing,
             DataContents::Empty => identity(&path).map_or(Presence::Missing, Presence::Empty),
@@ -44,6 +57,33 @@ impl Volumes {
         };
         if mark.has_vanished(presence, &boot_id()) {
             return Err(DirectoryError::Vanished(path, name.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Marks a host path, and the marked ones below it, as outdated.
+    pub(super) fn retire_path(&self, path: &str) -> io::Result<()> {
+        let retire = |path: String| {
+            write(&self.directory_of(&path), &DirectoryMark { path, is_retired: true, ..Default::default() })
+        };
+        retire(path.to_owned())?;
+        let marks = fs::read_dir(&self.named)?.flatten().filter_map(|entry| read(&entry.path()));
+        marks.map(|mark| mark.path).filter(|other| contains(path, other)).try_for_each(retire)
+    }
+
+    /// Accepts whatever is at a volume's host directory, after a restore into it.
+    pub(super) fn reset_marks(&self, path: &Path) -> io::Result<()> {
+        for dir in fs::read_dir(&self.named)?.flatten().map(|entry| entry.path()) {
+            if let Some(mark) = read(&dir).filter(|mark| Path::new(&mark.path).starts_with(path)) {
+                write(
+                    &dir,
+                    &DirectoryMark {
+                        identity: identity(Path::new(&mark.path)).ok(),
+                        is_retired: false,
+                        ..mark
+                    },
+                )?;
+            }
         }
         Ok(())
     }
@@ -66,10 +106,10 @@ impl Volumes {
             let Some(path) = self.host_directory(name).filter(|path| path.is_dir() || path.is_file()) else {
                 continue;
             };
+            let is_in_memory = statfs(&path).is_ok_and(|found| found.filesystem_type() == TMPFS_MAGIC);
             let (path, identity) = (path.display().to_string(), identity(&path).ok());
-            if let Err(error) =
-                write(&dir, &DirectoryMark { path, identity, boot_id: boot_id(), is_retired: false })
-            {
+            let mark = DirectoryMark { path, identity, boot_id: boot_id(), is_retired: false, is_in_memory };
+            if let Err(error) = write(&dir, &mark) {
                 warn!(volume = name, %error, "cannot record the use of a host directory");
             }
         }

@@ -3,10 +3,25 @@
 //! A host path has a hidden directory, `volumes/.host-PATH-HASH`, with the layout of a named volume. It has `_data` only if the
 //! path was moved or restored to this node, and service tasks then mount that instead. No user can name it as a volume.
 
-use super::{DATA, Volumes, record::Record};
-use proto::model::host_path::{is_host_path, storage_name};
-use std::path::PathBuf;
+use super::{DATA, Volumes, record::Record, report::is_missing};
+use nix::{
+    errno::Errno,
+    fcntl::{OFlag, open, openat},
+    sys::stat::{Mode, mkdirat},
+};
+use proto::model::{
+    host_path::{is_host_path, storage_name},
+    project_files::FILE_NAME,
+};
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
 
+/// The label with the host directory that a volume bound before it was moved. Mounts that name this device get the volume.
+pub(super) const MOVED_FROM_LABEL: &str = "shoal.moved-from";
+/// The empty file next to [`FILE_NAME`] in the copy of a host path that is a single file. Snapshots contain it.
+pub(super) const FILE_MARK: &str = ".shoal-file";
 /// The start of the name of a host path's directory.
 pub(super) const HIDDEN_PREFIX: &str = ".host";
 
@@ -15,10 +30,64 @@ pub(super) fn directory_name(name: &str) -> String {
     if is_host_path(name) { format!(".{}", storage_name(name)) } else { name.to_owned() }
 }
 
+/// The location of a host path in the data directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct MovedPath {
+    /// The data of the path or ancestor that was moved.
+    pub data: PathBuf,
+    /// The file or directory in it, unless the path is all of it.
+    pub subpath: Option<String>,
+}
+
+impl MovedPath {
+    /// Creates the missing directories of the subpath, up to the first file or symlink.
+    pub(crate) fn create_subpath(&self) -> io::Result<()> {
+        let flags = OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+        let mut directory = open(&self.data, flags, Mode::empty())?;
+        for name in self.subpath.iter().flat_map(|subpath| Path::new(subpath).iter()) {
+            match mkdirat(&directory, name, Mode::from_bits_truncate(0o755)) {
+                Ok(()) | Err(Errno::EEXIST) => {}
+                Err(errno) => return Err(errno.into()),
+            }
+            match openat(&directory, name, flags, Mode::empty()) {
+                Err(Errno::ENOTDIR | Errno::ELOOP) => break,
+                opened => directory = opened?,
+            }
+        }
+        Ok(())
+    }
+}
+
 impl Volumes {
     /// Returns the directory or file of the host that has the files of a volume or host path. It may not exist.
     pub(crate) fn host_directory(&self, name: &str) -> Option<PathBuf> {
-        if is_host_path(name) { Some(name.into()) } else { self.bound_directory(name) }
+        if is_host_path(name) {
+            self.moved_path(name).is_none().then(|| name.into())
+        } else {
+            self.bound_directory(name)
+        }
+    }
+
+    /// Returns the location of a host path that was moved to this node, alone or with an ancestor.
+    pub(crate) fn moved_path(&self, source: &str) -> Option<MovedPath> {
+        let path = Some(Path::new(source)).filter(|path| path.is_absolute())?;
+        path.ancestors().find_map(|root| {
+            let data = Some(self.directory_of(root.to_str()?).join(DATA)).filter(|data| data.is_dir())?;
+            let subpath = match path.strip_prefix(root).ok()?.to_str()? {
+                "" => (!is_missing(&data.join(FILE_MARK))).then_some(FILE_NAME),
+                rest => Some(rest),
+            };
+            Some(MovedPath { data, subpath: subpath.map(str::to_owned) })
+        })
+    }
+
+    /// Returns where service tasks find a host path. Containers may control the symlinks in it.
+    pub(crate) fn effective_path(&self, source: &str) -> PathBuf {
+        match self.moved_path(source) {
+            Some(MovedPath { data, subpath: Some(subpath) }) => data.join(subpath),
+            Some(moved) => moved.data,
+            None => source.into(),
+        }
     }
 
     /// Returns the host directory that a named volume binds.

@@ -14,7 +14,7 @@
 //! <data>/task-volumes/<task>/<n>/_data an anonymous volume of a service task, removed with the task
 //! ```
 //!
-//! [`copies`] lists the files of snapshots, restores and moves.
+//! [`copies`] lists the files of snapshots, restores and moves, and [`host_directories`] those of host paths.
 
 mod abandoned;
 mod anonymous;
@@ -390,11 +390,13 @@ fn owner(
     }
 }
 
-/// A volume that was made before: what it shows was said then. Who says something else means another volume.
+/// Opens an existing volume, and rejects a mount whose driver or device differs from the volume's.
 fn there(folder: &Path, name: &str, options: &VolumeOptions) -> Result<Volume, VolumeError> {
     let failed = |source| VolumeError::Make { name: name.into(), path: folder.into(), source };
     let record = Record::read(folder).map_err(failed)?;
-    let is_same = (&options.device, &options.plugin) == (&record.device, &record.plugin);
+    let moved_from = record.labels.get(host_directories::MOVED_FROM_LABEL).map(String::as_str);
+    let is_same = (&options.device, &options.plugin) == (&record.device, &record.plugin)
+        || moved_from.is_some() && moved_from == options.host_directory();
     if options.is_elsewhere() && !is_same || options.is_local && record.plugin.is_some() {
         let (name, there, path) = (name.to_owned(), record.shown(), folder.to_owned());
         return Err(VolumeError::Other { name, there, path });

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::OwnEvents;
 use proto::model::{
-    Mount, MountKind, VolumeDevice, VolumeOptions, VolumePlugin, mount::MountError,
+    Mount, MountKind, VolumeDevice, VolumeOptions, VolumePlugin, host_path::is_host_path, mount::MountError,
     mount_options::ANONYMOUS_LABEL,
 };
 use std::{
@@ -104,13 +104,18 @@ impl Volumes {
         NamedVolumes(self.clone()).list()
     }
 
-    /// Calls [`NamedVolumes::remove`]. Blocking.
+    /// Calls [`NamedVolumes::remove`]. Of a host path, it removes only a copy in the data directory. Blocking.
     pub(crate) fn remove_named(
         &self,
         name: &str,
         why_not: &dyn Fn() -> Option<String>,
     ) -> Result<u64, NamedVolumeError> {
-        NamedVolumes(self.clone()).remove(name, why_not)
+        let volumes = NamedVolumes(self.clone());
+        if is_host_path(name) {
+            volumes.remove_directory(name, why_not)
+        } else {
+            volumes.remove(name, why_not)
+        }
     }
 }
 
@@ -181,7 +186,15 @@ impl NamedVolumes {
     /// task that was there before finds the volume again, one that comes later a new one.
     pub fn remove(&self, name: &str, why_not: &dyn Fn() -> Option<String>) -> Result<u64, NamedVolumeError> {
         check(name, &VolumeOptions::default())?;
-        let folder = self.0.named.join(name);
+        self.remove_directory(name, why_not)
+    }
+
+    fn remove_directory(
+        &self,
+        name: &str,
+        why_not: &dyn Fn() -> Option<String>,
+    ) -> Result<u64, NamedVolumeError> {
+        let folder = self.0.directory_of(name);
         let (data, removing) = (folder.join(DATA), folder.join(REMOVING));
         let refused = |reason| NamedVolumeError::Needed { name: name.to_owned(), reason };
         let is_here = data.is_dir() || removing.is_dir();

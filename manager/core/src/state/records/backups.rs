@@ -424,6 +424,11 @@ impl Operation {
         self.id != other.id && self.names().any(|name| other.names().any(|it| it == name))
     }
 
+    /// Returns whether it replaces the data of volumes on their own node.
+    pub fn is_in_place(&self) -> bool {
+        self.kind.switches() && self.source == self.target && self.new_name().is_none()
+    }
+
     /// Returns the names of its volumes, including a new one.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.volumes.iter().map(|volume| volume.name.as_str()).chain(self.new_name())

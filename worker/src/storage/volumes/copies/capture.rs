@@ -8,7 +8,7 @@ use super::{
 };
 use crate::storage::{
     usage,
-    volumes::{CAPTURE, DATA},
+    volumes::{CAPTURE, DATA, host_directories::HIDDEN_PREFIX},
 };
 use proto::error_chain::Chain;
 use std::{cell::Cell, path::PathBuf, time::Instant};
@@ -76,7 +76,7 @@ impl VolumeCopies {
     /// Returns the directory of a capture that this operation has completed.
     pub fn captured(&self, operation: &str, name: &str) -> Result<PathBuf> {
         // The removal of a volume starts with its data, and continues with its capture.
-        self.data(name)?;
+        self.locate(name)?;
         let data = self.dir(name)?.join(CAPTURE).join(DATA);
         let completed_by = self.mirrors().captures.get(name).and_then(|capture| capture.completed_by.clone());
         if completed_by.as_deref() != Some(operation) || !data.is_dir() {
@@ -105,7 +105,8 @@ impl VolumeCopies {
         names.retain(|name| {
             let dir = self.volumes.named.join(name);
             let is_known = self.mirrors().captures.contains_key(name);
-            (is_known || dir.join(CAPTURE).exists()) && (!dir.join(DATA).exists() || space::is_full(&dir))
+            let is_gone = !name.starts_with(HIDDEN_PREFIX) && !dir.join(DATA).exists();
+            (is_known || dir.join(CAPTURE).exists()) && (is_gone || space::is_full(&dir))
         });
         names
     }

@@ -10,14 +10,17 @@
 //! that its operation has committed, even after the operation's files are discarded.
 
 use super::{
-    Result, VolumeCopies, VolumeStepError, create_dir, disk_error, entries, labels_with_owner,
-    remove_durably, rename_durably, staging::COMPLETE, sync_entry,
+    Result, VolumeCopies, VolumeStepError, create_dir, disk_error, entries, in_place::Overwritten,
+    labels_with_owner, remove_durably, rename_durably, staging::COMPLETE, sync_entry,
 };
 use crate::storage::volumes::{
-    DATA, PROJECT, REMOVING, Volumes, import_mark::ImportMark, local, locked, put_back, record::Record,
-    removal_mark, remove_copies, report::is_missing, standalone_mark,
+    DATA, PROJECT, REMOVING, Volumes, host_directories::directory_name, import_mark::ImportMark, local,
+    locked, put_back, record::Record, removal_mark, remove_copies, report::is_missing, standalone_mark,
 };
-use proto::{error_chain::Chain, model::mount_options::ANONYMOUS_LABEL};
+use proto::{
+    error_chain::Chain,
+    model::{host_path::is_host_path, mount_options::ANONYMOUS_LABEL},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -32,14 +35,17 @@ const MARK: &str = "commit.json";
 const TEMPORARY_MARK: &str = ".commit.json";
 
 /// Fails if a container has the volume mounted, or is about to mount it.
-type CheckUnused<'a> = &'a dyn Fn() -> Result<()>;
+pub(super) type CheckUnused<'a> = &'a dyn Fn() -> Result<()>;
 
 /// The last commit to a volume. This is a stored format.
 #[derive(Serialize, Deserialize)]
-struct CommitMark {
-    operation: String,
+pub(super) struct CommitMark {
+    pub operation: String,
     /// The volume that receives the replaced data, if there is any.
-    kept_as: Option<String>,
+    pub kept_as: Option<String>,
+    /// The host directory that the commit overwrites, if it renames nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overwritten: Option<Overwritten>,
 }
 
 impl CommitMark {
@@ -50,7 +56,7 @@ impl CommitMark {
         }
     }
 
-    fn write(&self, dir: &Path) -> io::Result<()> {
+    pub fn write(&self, dir: &Path) -> io::Result<()> {
         let mut file = File::create(dir.join(TEMPORARY_MARK))?;
         file.write_all(&serde_json::to_vec(self)?)?;
         file.sync_all()?;
@@ -80,6 +86,10 @@ impl VolumeCopies {
                 return Err(VolumeStepError::Incomplete(name.to_owned()));
             }
             check_unused()?;
+            if keep_as.is_none() && self.volumes.bound_directory(name).is_some() {
+                return Err(VolumeStepError::Exists(name.to_owned()));
+            }
+            self.release_directory(name).map_err(failed)?;
             let is_new = is_missing(&data);
             let prepared = if is_new { initialize(&dir, labels) } else { local::finish(&dir) };
             prepared.map_err(failed)?;
@@ -110,11 +120,13 @@ impl VolumeCopies {
         if name == keep_as {
             return Err(VolumeStepError::Exists(keep_as.to_owned()));
         }
-        if is_missing(&dir) {
+        if is_missing(&dir) && !is_host_path(name) {
             return Ok(is_kept());
         }
+        create_dir(&dir, 0o711)?;
         let _lock = locked(&dir).map_err(failed)?;
         self.volumes.roll_back(name).and_then(|()| put_back(&dir)).map_err(failed)?;
+        self.release_directory(name).map_err(failed)?;
         if !is_missing(&data) {
             if is_kept() {
                 // This is a newer volume of the same name.
@@ -141,6 +153,18 @@ impl VolumeCopies {
         Ok(is_kept())
     }
 
+    /// Records that a volume's host directory, if it has one, no longer has its data. The directory itself stays as it is.
+    fn release_directory(&self, name: &str) -> io::Result<()> {
+        if is_host_path(name) {
+            self.volumes.retire_path(name)
+        } else if self.volumes.bound_directory(name).is_some() {
+            let placeholder = self.volumes.directory_of(name).join(DATA);
+            fs::remove_dir(&placeholder).and_then(|()| sync_entry(&placeholder))
+        } else {
+            Ok(())
+        }
+    }
+
     /// Returns whether an operation has committed a volume, after rolling back an interrupted commit.
     pub(super) fn is_committed(&self, operation: &str, name: &str) -> Result<bool> {
         let dir = self.dir(name)?;
@@ -152,7 +176,7 @@ impl VolumeCopies {
     /// Like [`Self::local_dir`], but also fails if the volume's data cannot be renamed into another volume.
     pub(super) fn replaceable_dir(&self, name: &str) -> Result<PathBuf> {
         let dir = self.local_dir(name)?;
-        if local::leaves_mount(&self.volumes.named, &Path::new(name).join(DATA)) {
+        if local::leaves_mount(&self.volumes.named, &Path::new(&directory_name(name)).join(DATA)) {
             return Err(VolumeStepError::Relocated(name.to_owned()));
         }
         Ok(dir)
@@ -169,7 +193,11 @@ impl VolumeCopies {
         let (dir, staged) = (self.dir(name)?, self.staging_dir(operation, name)?.join(DATA));
         let failed = disk_error(&dir);
         let _kept_lock = kept_as.map(|kept| self.prepare_kept(&dir, kept)).transpose()?;
-        let mark = CommitMark { operation: operation.to_owned(), kept_as: kept_as.map(str::to_owned) };
+        let mark = CommitMark {
+            operation: operation.to_owned(),
+            kept_as: kept_as.map(str::to_owned),
+            overwritten: None,
+        };
         mark.write(&dir).map_err(failed)?;
         let swapped = kept_as
             .map_or(Ok(()), |kept| move_data(&dir, &self.volumes.named.join(kept), check_unused))
@@ -181,7 +209,7 @@ impl VolumeCopies {
     }
 
     /// Creates and locks the volume that receives the data of the one in `from`. It is invisible until it has that data.
-    fn prepare_kept(&self, from: &Path, name: &str) -> Result<File> {
+    pub(super) fn prepare_kept(&self, from: &Path, name: &str) -> Result<File> {
         let dir = self.dir(name)?;
         let (failed, exists) = (disk_error(&dir), VolumeStepError::Exists(name.to_owned()));
         if dir == from {
@@ -214,7 +242,7 @@ impl Volumes {
 
     /// Rolls back a volume's commit, if that was interrupted.
     pub(super) fn recover_commit(&self, name: &str) -> Result<()> {
-        let dir = self.named.join(name);
+        let dir = self.directory_of(name);
         if is_missing(&dir.join(MARK)) {
             return Ok(());
         }
@@ -222,12 +250,29 @@ impl Volumes {
         self.roll_back(name).map_err(disk_error(&dir))
     }
 
+    /// Returns whether a host path is in a directory that a commit has partly overwritten.
+    pub(in crate::storage::volumes) fn has_interrupted_overwrite(&self, path: &Path) -> bool {
+        let (root, path) = (self.staging_root(), path.canonicalize().unwrap_or_default());
+        let names = entries(&root).into_iter().flat_map(|operation| entries(&root.join(operation)));
+        names
+            .filter_map(|name| self.interrupted_commit(&name).ok()??.overwritten)
+            .any(|it| path.starts_with(it.path))
+    }
+
+    fn interrupted_commit(&self, name: &str) -> io::Result<Option<CommitMark>> {
+        let Some(mark) = CommitMark::read(&self.directory_of(name))? else { return Ok(None) };
+        let staged = self.staging_root().join(&mark.operation).join(directory_name(name)).join(DATA);
+        Ok(staged.try_exists()?.then_some(mark))
+    }
+
     /// Like [`Self::recover_commit`], for a caller that holds the volume's lock.
-    fn roll_back(&self, name: &str) -> io::Result<()> {
-        let dir = self.named.join(name);
-        let Some(mark) = CommitMark::read(&dir)? else { return Ok(()) };
-        if !self.staging_root().join(&mark.operation).join(name).join(DATA).try_exists()? {
-            return Ok(());
+    pub(super) fn roll_back(&self, name: &str) -> io::Result<()> {
+        let dir = self.directory_of(name);
+        let Some(mark) = self.interrupted_commit(name)? else { return Ok(()) };
+        if let (Some(overwritten), Some(kept)) = (&mark.overwritten, &mark.kept_as) {
+            let kept = self.named.join(kept).join(DATA);
+            overwritten.fill(&kept, &mark.operation).map_err(io::Error::other)?;
+            return remove_durably(&dir.join(MARK)).and_then(|()| remove_tree(&kept));
         }
         if let Some(kept) = mark.kept_as.map(|kept| self.named.join(kept).join(DATA))
             && is_missing(&dir.join(DATA))

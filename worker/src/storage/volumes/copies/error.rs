@@ -31,6 +31,15 @@ pub enum VolumeStepError {
          a snapshot with --as, or use `shoal volume export`"
     )]
     Relocated(String),
+    /// The host directory is not the one that tasks wrote to.
+    #[error(transparent)]
+    Directory(Box<dyn Error + Send + Sync>),
+    /// A copy of the host directory would contain itself.
+    #[error("`{0}` contains the daemon's data directory, so it cannot be copied: mount a directory below it")]
+    HasDataDirectory(String),
+    /// The files that a restore must leave alone are unknown.
+    #[error("cannot list the files that Git tracks in `{0}`: install git on the node, or restore with --as")]
+    TrackedFiles(PathBuf, #[source] io::Error),
     /// Containers run on the volume.
     #[error("volume `{0}` is in use by {1}: retry once that has stopped")]
     InUse(String, String),

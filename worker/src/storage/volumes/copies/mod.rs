@@ -14,20 +14,31 @@ mod capture;
 mod commit;
 mod dump;
 mod error;
+#[cfg(test)]
+mod host_tests;
+mod in_place;
+mod single_file;
 mod space;
 mod staging;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod tracked_files;
 
 pub use error::VolumeStepError;
 
-use super::{DATA, Volumes, import_mark::ImportMark, named, record::Record};
+use super::{
+    CAPTURE, DATA, Volumes,
+    host_directories::{HIDDEN_PREFIX, MOVED_FROM_LABEL},
+    import_mark::ImportMark,
+    named,
+    record::Record,
+};
 use crate::{OwnEvents, storage::usage};
 use capture::Capture;
 use error::disk_error;
 use proto::{
-    model::{VolumeOptions, stack::STACK_LABEL},
+    model::{VolumeOptions, host_path::is_host_path, stack::STACK_LABEL},
     wire::ProbedVolume,
 };
 use std::{
@@ -84,41 +95,70 @@ impl VolumeCopies {
         Self { volumes: self.volumes.with_events(events), mirrors: self.mirrors }
     }
 
-    /// Returns the data directory of an existing local volume, with symlinks resolved.
+    /// Returns the directory to copy a local volume from, with symlinks resolved.
     pub fn data(&self, name: &str) -> Result<PathBuf> {
+        let path = self.locate(name)?;
+        // Snapshots of a bare mount point would evict the good ones.
+        self.volumes.check_directory(name).map_err(|error| VolumeStepError::Directory(error.into()))?;
+        if !path.is_file() {
+            return Ok(path);
+        }
+        let wrapper = self.dir(name)?.join(CAPTURE).join("file");
+        create_dir(&self.dir(name)?.join(CAPTURE), 0o700)?;
+        single_file::wrap(&path, &wrapper).map_err(disk_error(&path))?;
+        Ok(wrapper)
+    }
+
+    /// Returns the directory or single file of an existing local volume, with symlinks resolved.
+    fn locate(&self, name: &str) -> Result<PathBuf> {
+        let resolve = |path: &Path| {
+            fs::canonicalize(path).map_err(|error| match error.kind() {
+                io::ErrorKind::NotFound => VolumeStepError::NotFound(name.to_owned()),
+                _ => disk_error(path)(error),
+            })
+        };
         let data = self.local_dir(name)?.join(DATA);
-        fs::canonicalize(&data).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => VolumeStepError::NotFound(name.to_owned()),
-            _ => disk_error(&data)(error),
-        })
+        let Some(path) = self.volumes.host_directory(name) else { return resolve(&data) };
+        create_dir(&self.volumes.named, 0o711)?;
+        let path = resolve(&path)?;
+        if resolve(&self.volumes.named)?.starts_with(&path) {
+            return Err(VolumeStepError::HasDataDirectory(name.to_owned()));
+        }
+        Ok(path)
     }
 
     /// Returns the size and the labels of a volume, if it exists.
     pub(crate) fn probe(&self, name: &str) -> Result<Option<ProbedVolume>> {
-        let data = match self.data(name) {
+        let data = match self.locate(name) {
             Err(VolumeStepError::NotFound(_)) => return Ok(None),
             data => data?,
         };
         let dir = self.dir(name)?;
         Ok(Some(ProbedVolume {
-            size_bytes: usage::size(&data).map_err(disk_error(&data))?,
+            size_bytes: size(&data)?,
             labels: labels_with_owner(&dir).map_err(disk_error(&dir))?.into_iter().collect(),
             ..Default::default()
         }))
     }
 
-    /// Returns the directory of a volume, which may not exist.
+    /// Returns the directory of a volume, which may not exist. A host path is also found by that directory's name.
     fn dir(&self, name: &str) -> Result<PathBuf> {
-        named::check(name, &VolumeOptions::default())?;
-        Ok(self.volumes.named.join(name))
+        if !is_host_path(name) {
+            let visible = name.strip_prefix('.').filter(|_| name.starts_with(HIDDEN_PREFIX));
+            named::check(visible.unwrap_or(name), &VolumeOptions::default())?;
+        }
+        Ok(self.volumes.directory_of(name))
     }
 
-    /// Like [`Self::dir`], but fails for the volume of a device or a plugin.
+    /// Like [`Self::dir`], but fails for the volume of a plugin, or of a device other than a host directory.
     fn local_dir(&self, name: &str) -> Result<PathBuf> {
         let dir = self.dir(name)?;
         let kind = if dir.join(DATA).is_dir() {
             let record = Record::read(&dir).map_err(disk_error(&dir))?;
-            (record.device.is_some() || record.plugin.is_some()).then(|| record.shown())
+            (record.device.is_some() && record.host_directory().is_none() || record.plugin.is_some())
+                .then(|| record.shown())
+        } else if is_host_path(name) {
+            None
         } else {
             self.volumes.plugins.owners(name).pop().map(|plugin| format!("a volume of plugin {plugin}"))
         };
@@ -133,11 +173,19 @@ impl VolumeCopies {
 /// Returns the labels for a copy of the volume in `dir`. An import's owner becomes a label, because the cluster would prefer a
 /// copy with an import mark to others.
 fn labels_with_owner(dir: &Path) -> io::Result<BTreeMap<String, String>> {
-    let mut labels = Record::read(dir)?.labels;
+    let record = Record::read(dir)?;
+    let mut labels = record.labels.clone();
+    labels.extend(record.host_directory().map(|path| (MOVED_FROM_LABEL.to_owned(), path.to_owned())));
     if let Some(stack) = ImportMark::read(dir).and_then(|mark| mark.stack) {
         labels.insert(STACK_LABEL.to_owned(), stack);
     }
     Ok(labels)
+}
+
+/// Measures a directory or a single file.
+fn size(path: &Path) -> Result<u64> {
+    if path.is_file() { fs::metadata(path).map(|file| file.len()) } else { usage::size(path) }
+        .map_err(disk_error(path))
 }
 
 fn create_dir(dir: &Path, mode: u32) -> Result<()> {

@@ -3,7 +3,7 @@
 use super::{
     Result, VolumeCopies, VolumeStepError, create_dir, disk_error, entries, remove_durably, sync_entry,
 };
-use crate::storage::volumes::{DATA, Volumes};
+use crate::storage::volumes::{DATA, Volumes, host_directories::directory_name};
 use proto::error_chain::Chain;
 use std::{
     fs::{self, File},
@@ -90,7 +90,7 @@ impl VolumeCopies {
 
     pub(super) fn staging_dir(&self, operation: &str, name: &str) -> Result<PathBuf> {
         self.dir(name)?;
-        Ok(self.operation_dir(operation)?.join(name))
+        Ok(self.operation_dir(operation)?.join(directory_name(name)))
     }
 
     pub(super) fn operation_dir(&self, operation: &str) -> Result<PathBuf> {
