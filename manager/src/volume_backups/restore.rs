@@ -14,6 +14,7 @@ use manager_core::{
         records::backups::{BackupChange, BackupSet, Location, OperationId, OperationVolume, Phase},
     },
 };
+use proto::model::host_path::storage_name;
 use proto::wire::{
     ResticRepository,
     repository_step::{Kind as Action, Replicate},
@@ -102,7 +103,7 @@ fn with_notes(state: &State, id: OperationId, notes: &[String]) -> Transaction {
 
 /// Returns the temporary repository through which a worker reads the bucket. Its regular one may be the damaged copy.
 pub(super) fn relay_path(operation: OperationId, volume: &OperationVolume) -> String {
-    format!("volumes/{}-{operation}", volume.name)
+    format!("volumes/{}-{operation}", storage_name(&volume.name))
 }
 
 /// Returns the error for a snapshot that no repository has supplied.

@@ -210,6 +210,7 @@ fn involved(state: &State, node: NodeId, step: &VolumeStep) -> Result<Vec<NodeId
 fn stall_timeout(step: &VolumeStep) -> Duration {
     match &step.kind {
         Some(Kind::Exec(exec)) if exec.dump_volume.is_empty() => STALL_TIMEOUT,
+        Some(Kind::Commit(commit)) if commit.in_place => BULK_STALL_TIMEOUT,
         Some(Kind::Exec(_) | Kind::Pull(_) | Kind::Backup(_) | Kind::Restore(_) | Kind::Repository(_)) => {
             BULK_STALL_TIMEOUT
         }

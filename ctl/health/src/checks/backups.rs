@@ -8,6 +8,7 @@ use crate::{
 use docker_core::times::{self, rfc3339};
 use proto::{
     byte_size::docker_decimal,
+    model::host_path::is_host_path,
     shell::quote_if_needed,
     wire::{BackupMode, ListVolumeBackupsResponse, Node, VolumeBackupStatus},
 };
@@ -120,7 +121,8 @@ pub(crate) fn check(
 fn summary(listed: &ListVolumeBackupsResponse) -> String {
     let backed_up = relevant(listed).filter(|volume| !volume.snapshots.is_empty()).count();
     let mut summary = format!("{backed_up} of {} volumes backed up", relevant(listed).count());
-    let volumes = relevant(listed).filter(|volume| volume.is_unprotected).count();
+    let volumes =
+        relevant(listed).filter(|volume| volume.is_unprotected && !is_host_path(&volume.name)).count();
     let unprotected: Vec<String> = [(volumes, "volume"), (listed.writable_binds as usize, "host path")]
         .into_iter()
         .filter(|(count, _)| *count > 0)
@@ -128,6 +130,10 @@ fn summary(listed: &ListVolumeBackupsResponse) -> String {
         .collect();
     if !unprotected.is_empty() {
         summary += &format!("; {} unprotected", unprotected.join(" and "));
+    }
+    if listed.default_is_partial {
+        summary +=
+            "; to cover project paths and anonymous volumes, run 'shoal swarm update --volume-backup' again";
     }
     match listed.cluster_backup_at {
         _ if listed.target_url.is_empty() => format!("{summary}; no bucket"),

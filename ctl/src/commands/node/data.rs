@@ -27,9 +27,9 @@ pub async fn warning(client: &Client, node: &str, departure: Departure) -> Resul
     }
 }
 
-/// Whether the data is a volume, not a host path, and a service needs it.
+/// Whether a service needs the data, and `--move-volumes` moves it.
 pub fn is_used_volume(data: &NodeData) -> bool {
-    !data.name.starts_with('/') && !data.services.is_empty()
+    data.is_movable.unwrap_or(!data.name.starts_with('/')) && !data.services.is_empty()
 }
 
 fn describe(node: &str, data: &[NodeData], departure: Departure) -> Option<String> {
@@ -40,7 +40,7 @@ fn describe(node: &str, data: &[NodeData], departure: Departure) -> Option<Strin
         Departure::Drain => format!("node {node} has data that does not move with its tasks:"),
         Departure::Removal => format!("node {node} has data that the cluster can no longer reach:"),
     }];
-    for NodeData { name, services } in data {
+    for NodeData { name, services, .. } in data {
         let kind = if name.starts_with('/') { "host path" } else { "volume" };
         let waiting = if services.is_empty() { "no service".to_owned() } else { services.join(", ") };
         lines.push(format!("  {kind} {name}: {waiting} will wait for it"));
@@ -50,6 +50,11 @@ fn describe(node: &str, data: &[NodeData], departure: Departure) -> Option<Strin
             Departure::Drain => format!("To move the volumes: shoal node drain --move-volumes {node}"),
             Departure::Removal => "To restore a snapshot: shoal volume restore NAME".to_owned(),
         });
+    }
+    if matches!(departure, Departure::Drain)
+        && data.iter().any(|it| it.is_movable == Some(false) && !it.services.is_empty())
+    {
+        lines.push("To move a host directory: shoal volume move NAME NODE".to_owned());
     }
     if data.iter().any(|data| !data.services.is_empty()) {
         lines.push(match departure {
@@ -73,8 +78,12 @@ mod tests {
     #[test]
     fn the_warning_names_the_data_the_waiting_services_and_the_next_steps() {
         let data = [
-            NodeData { name: "/srv/uploads".into(), services: vec!["web".into(), "worker".into()] },
-            NodeData { name: "old".into(), services: Vec::new() },
+            NodeData {
+                name: "/srv/uploads".into(),
+                services: vec!["web".into(), "worker".into()],
+                ..Default::default()
+            },
+            NodeData { name: "old".into(), services: Vec::new(), ..Default::default() },
         ];
         let expected = "\
 node w1 has data that does not move with its tasks:
@@ -89,7 +98,7 @@ To start without the data: shoal service leave-data SERVICE";
 
     #[test]
     fn the_first_remedy_for_a_volume_keeps_its_data() {
-        let data = [NodeData { name: "db".into(), services: vec!["db".into()] }];
+        let data = [NodeData { name: "db".into(), services: vec!["db".into()], ..Default::default() }];
         for (departure, remedy) in [
             (Departure::Drain, "To move the volumes: shoal node drain --move-volumes w1"),
             (Departure::Removal, "To restore a snapshot: shoal volume restore NAME"),

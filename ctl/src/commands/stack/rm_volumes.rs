@@ -9,10 +9,11 @@ use crate::{
     output::{
         cluster_volumes::{LISTING, row},
         listing::{Format, render},
+        quote,
     },
 };
 use proto::{
-    model::Problems,
+    model::{Problems, host_path::is_host_path},
     wire::{ClusterVolume, GetStackRequest, ListClusterVolumesRequest, RemoveClusterVolumeRequest},
 };
 use tonic::Code;
@@ -38,6 +39,10 @@ pub async fn confirm(
     let (defined, kept): (Vec<_>, Vec<_>) = owned.partition(|copy| copy.is_defined_by_stack);
     for copy in kept {
         let (name, node) = (copy.name(), &copy.hostname);
+        if is_host_path(name) {
+            session.printer.note(&format!("Keeping host path {} on node {node}", quote::one_line(name)));
+            continue;
+        }
         session.printer.note(&format!(
             "Keeping volume {name}, which is external, shared, or has its own name or driver; to remove it: \
              shoal volume rm --node {node} {name}"

@@ -13,7 +13,7 @@ pub enum BackupError {
     #[error("{0}")]
     Invalid(&'static str),
     #[error(
-        "invalid volume name {0:?}: use at most {NAME_BYTES_MAX} letters, digits, `_`, `.` and `-`; host paths are not supported"
+        "invalid volume name {0:?}: use at most {NAME_BYTES_MAX} letters, digits, `_`, `.` and `-`, or a host path as `shoal volume ls --cluster` lists it"
     )]
     InvalidName(String),
     #[error(transparent)]
@@ -24,6 +24,12 @@ pub enum BackupError {
     Busy(#[from] Busy),
     #[error("volume {0} is outside your stacks")]
     Denied(String),
+    #[error("{0} is a directory of the host: ask an admin to do this")]
+    HostDenied(String),
+    #[error("host path {path} is part of {root}, which its stack also writes to: use that name")]
+    Nested { path: String, root: String },
+    #[error("node {0} cannot copy host directories: upgrade it and all managers, and finalize the upgrade")]
+    NoHostDirectories(String),
     #[error("only an admin may set the cluster's default backup policy")]
     DefaultDenied,
     #[error("volume {0} was not found: list the volumes with `shoal volume ls --cluster`")]
@@ -75,7 +81,7 @@ pub enum BackupError {
     #[error("service {service} cannot run on node {node}: {why}")]
     Unfit { service: Name, node: String, why: String },
     #[error(
-        "service {service} needs host path {path}, which does not move to node {node}: use a volume, or provide the path there and set x-anywhere on the mount"
+        "service {service} needs host path {path}, which does not move to node {node} unasked: if the service writes to it, move or restore it by that name; or provide it there, and set x-anywhere on the mount"
     )]
     HostPath { service: Name, path: String, node: String },
     #[error(
@@ -152,7 +158,7 @@ impl BackupError {
             | Self::Policy(_)
             | Self::Node(_)
             | Self::AmbiguousSnapshot(_) => ErrorKind::Invalid,
-            Self::Denied(_) | Self::DefaultDenied => ErrorKind::Denied,
+            Self::Denied(_) | Self::HostDenied(_) | Self::DefaultDenied => ErrorKind::Denied,
             _ => ErrorKind::Precondition,
         }
     }

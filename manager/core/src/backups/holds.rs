@@ -1,6 +1,9 @@
 //! Holds: stopping the tasks of an operation's volumes, and ending a hold that is stuck.
 
-use super::{BackupError, finish, mounts::tasks_using, phases::awaits_retirement, select::is_ready};
+use super::{
+    BackupError, finish, mounts::tasks_using, phases::awaits_retirement, select::is_ready,
+    switch::overwritten_directory,
+};
 use crate::{
     Decision,
     decision::unchanged,
@@ -114,6 +117,9 @@ fn time_limit(state: &State, operation: &Operation) -> Option<(Duration, BackupE
     let timed_out = || BackupError::TimedOut(hostname(state, operation.target));
     match operation.phase {
         Phase::Queued if awaits_retirement(state, operation) => Some((RENAME_TIMEOUT, timed_out())),
+        Phase::Switching if overwritten_directory(state, operation).is_some() => {
+            Some((FINAL_PASS_TIMEOUT, timed_out()))
+        }
         Phase::Switching => Some((RENAME_TIMEOUT, timed_out())),
         Phase::Stopping if has_stopped(state, operation) => Some((FINAL_PASS_TIMEOUT, timed_out())),
         Phase::Stopping => {

@@ -48,7 +48,7 @@ pub use phases::{
     abandon_operations, advance, cancel, finish, may_begin, needs_after_hook, record_discarded,
 };
 pub use plan::{Planned, start};
-pub use policy::{declare_policies, policy_of, set_policy};
+pub use policy::{declare_policies, moves_with_node, policy_of, set_policy};
 pub use repositories::{destinations, maintainable, sources, update_set};
 pub use retention::expired;
 pub use runners::runners;

@@ -1,11 +1,12 @@
 //! The tasks and slots that mount a node's copy of a volume.
 
 use super::BackupError;
+use crate::queries::host_directories::with_nested;
 use crate::state::{
     State,
     derived::{
+        claims::Claim,
         tasks::{holds_node, is_live, runs},
-        volume_binding::kept,
     },
     invariants::holds::Mounter,
     records::volumes::Owner,
@@ -21,10 +22,13 @@ pub(super) fn tasks_using<'a>(state: &'a State, name: &str, node: NodeId) -> Vec
 
 /// Returns the slots that run on a copy or are bound to it, with duplicates.
 pub(super) fn mounters<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<Mounter<'a>> {
-    let bound = state.bound_to(name, node).filter_map(|(service, slot)| {
-        Some(Mounter { state, spec: &state.service_named(service)?.spec, slot, node })
-            .filter(|it| it.mounts(name))
-    });
+    let nested =
+        with_nested(state, name, node).into_iter().map(|it| it.name.as_str()).filter(|it| *it != name);
+    let bound =
+        nested.chain([name]).flat_map(|part| state.bound_to(part, node)).filter_map(|(service, slot)| {
+            Some(Mounter { state, spec: &state.service_named(service)?.spec, slot, node })
+                .filter(|it| it.mounts(name))
+        });
     let running = tasks_using(state, name, node).into_iter().filter(|task| is_live(task));
     bound.chain(running.map(|task| Mounter::of(state, task, node))).collect()
 }
@@ -36,7 +40,9 @@ pub(super) fn service_names(mounters: &[Mounter<'_>]) -> Vec<String> {
 
 /// Returns whether one of the slots writes data to a volume that it has to find again.
 pub(super) fn keeps_data(mounters: &[Mounter<'_>], name: &str) -> bool {
-    mounters.iter().any(|it| it.mounts_of(name).any(|(_, mount)| !mount.read_only && kept(mount).is_some()))
+    mounters
+        .iter()
+        .any(|it| it.mounts_of(name).any(|(_, mount)| !mount.read_only && Claim::of(mount).is_some()))
 }
 
 /// Returns the task that runs a policy's commands, or `None` if there are none, or no writer to prepare for the copy.

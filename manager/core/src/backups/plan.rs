@@ -7,14 +7,18 @@ use super::{
     policy_of, relocation,
     repositories::describe_location,
     select::{
-        by_prefix, check_access, check_level, check_node, find_copy, find_set, find_snapshot, is_ready, owns,
+        by_prefix, check_access, check_admin, check_directories, check_level, check_node, check_whole,
+        find_copy, find_set, find_snapshot, is_ready, owns,
     },
-    sources, transaction,
+    sources,
+    switch::overwritten_directory,
+    transaction,
 };
 use crate::{
     queries::{
         backups::{Busy, copy_of, is_per_node, set_of},
         find,
+        host_directories::root_of,
     },
     state::{
         State, Transaction,
@@ -27,7 +31,9 @@ use crate::{
 };
 use proto::{
     model::{
-        BackupMode, Id, IdSource, NodeId, Timestamp, User, mount::is_volume_name,
+        BackupMode, Id, IdSource, NodeId, Timestamp, User,
+        host_path::{is_host_path, normalize},
+        mount::is_volume_name,
         volume_backup::BackupPolicyError,
     },
     wire::{
@@ -38,6 +44,7 @@ use proto::{
 
 /// Leaves room in a file name for the suffix of a repository or a retired copy.
 pub(super) const NAME_BYTES_MAX: usize = 220;
+const PATH_BYTES_MAX: usize = 4096;
 /// Bounds the snapshots that users take. Retention bounds the scheduled ones.
 const SNAPSHOTS_MAX: usize = 1000;
 const SNAPSHOT_ID_CHARS: usize = 12;
@@ -54,7 +61,9 @@ pub struct Planned {
 }
 
 pub(super) fn check_name(name: &str) -> Result<(), BackupError> {
-    if is_volume_name(name) && name.len() <= NAME_BYTES_MAX {
+    if is_volume_name(name) && name.len() <= NAME_BYTES_MAX
+        || name.len() <= PATH_BYTES_MAX && normalize(name) == name
+    {
         Ok(())
     } else {
         Err(BackupError::InvalidName(name.chars().take(80).collect()))
@@ -89,6 +98,7 @@ pub fn start(
             check_access(state, user, operation.target_name(volume))?;
         }
     }
+    overwritten_directory(state, &operation).map_or(Ok(()), |directory| check_admin(user, directory))?;
     if let Some(other) =
         state.backups().active().find(|other| !other.is_scheduled && other.conflicts_with(&operation))
     {
@@ -146,6 +156,7 @@ impl<'a> Planner<'a> {
         check_access(self.state, self.user, name)?;
         let copy = find_copy(self.state, name, node)?;
         check_node(self.state, copy.node)?;
+        check_directories(self.state, name, copy.node)?;
         Ok(copy)
     }
 
@@ -215,7 +226,13 @@ impl<'a> Planner<'a> {
         // A node that is down may only be restarting, so leaving it is the user's decision.
         let stays = is_ready(state, source) || (state.node(source).is_some() && new_name.is_none());
         let target = requested.or(stays.then_some(source));
+        if new_name.is_none() {
+            check_whole(state, name, source)?;
+        }
         if let Some(new_name) = &new_name {
+            if is_host_path(new_name) {
+                return Err(BackupError::Invalid("--as takes the name of a new volume, not a host path"));
+            }
             check_name(new_name)?;
             check_access(state, self.user, new_name)?;
         } else if copy_of(state, set).is_none()
@@ -368,7 +385,7 @@ pub(super) fn captured_with<'a>(
     }
     for mounter in mounters(state, &copy.name, copy.node) {
         for (source, _) in named_sources(mounter.spec) {
-            if let Some(other) = state.volume(&mounter.expand(source), copy.node)
+            if let Some(other) = root_of(state, &mounter.expand(source), copy.node)
                 && other.owner == copy.owner
                 && !copies.contains(&other)
                 && policy_of(state, &other.name, copy.node)

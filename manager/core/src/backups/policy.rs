@@ -4,11 +4,15 @@ use super::{
     BackupError,
     mounts::{keeps_data, mounters},
     plan::check_name,
-    select::{check_access, check_level, check_node},
+    select::{check_access, check_admin, check_directories, check_level, check_node},
     transaction,
 };
 use crate::{
-    queries::ownership::mounting_stacks,
+    queries::{
+        backups::set_of,
+        host_directories::{is_outside_project, is_volume},
+        ownership::mounting_stacks,
+    },
     state::{
         State, Transaction,
         derived::{
@@ -17,12 +21,13 @@ use crate::{
         },
         records::{
             backups::{BackupChange, StoredPolicy},
-            volumes::{Contents, Owner, Status},
+            volumes::{Contents, Owner, Status, VolumeRecord},
         },
     },
 };
 use proto::model::{
-    BackupPolicy, MountKind, NodeId, StackSpec, Template, Timestamp, User, UserRole, stack::stack_of,
+    BackupPolicy, MountKind, NodeId, StackSpec, Template, Timestamp, User, UserRole, cluster::STORAGE_LEVEL,
+    stack::stack_of,
 };
 use std::collections::BTreeMap;
 
@@ -34,12 +39,11 @@ pub fn policy_of<'a>(state: &'a State, name: &str, node: NodeId) -> Option<&'a B
 /// Returns the policy of the volume's name, or else of the template that it is mounted by, or else the default.
 pub(super) fn stored_policy<'a>(state: &'a State, name: &str, node: NodeId) -> Option<&'a StoredPolicy> {
     let backups = state.backups();
-    if is_host_path(name) || (backups.policies.is_empty() && backups.default_policy.is_none()) {
+    if backups.policies.is_empty() && backups.default_policy.is_none() {
         return None;
     }
-    let copy = state
-        .volume(name, node)
-        .filter(|it| it.contents != Contents::External && it.status != Status::Abandoned)?;
+    let copy =
+        state.volume(name, node).filter(|it| is_copyable(state, it) && it.status != Status::Abandoned)?;
     let slots = mounters(state, name, node);
     // A leftover beside the copy in use is not the volume's data.
     if slots.is_empty()
@@ -55,9 +59,33 @@ pub(super) fn stored_policy<'a>(state: &'a State, name: &str, node: NodeId) -> O
     };
     let named = |key: &str| backups.policies.get(key).map(|stored| &**stored).filter(applies);
     let templated = || slots.iter().find_map(|it| it.mounts_of(name).find_map(|(source, _)| named(source)));
-    named(name)
-        .or_else(templated)
-        .or_else(|| backups.default_policy.as_ref().filter(|_| keeps_data(&slots, name)))
+    let covers = |default: &&StoredPolicy| {
+        keeps_data(&slots, name)
+            && !is_outside_project(state, copy)
+            && (default.covers_all_storage || !is_host_path(name))
+    };
+    named(name).or_else(templated).or_else(|| backups.default_policy.as_ref().filter(covers))
+}
+
+/// Returns whether a copy is a whole volume on the disk of a node that can copy it.
+pub(super) fn is_copyable(state: &State, copy: &VolumeRecord) -> bool {
+    copy.contents != Contents::External
+        && is_volume(state, copy)
+        && (!copy.is_host_directory() || state.manages_directories(copy.node))
+}
+
+/// Returns whether only an admin's request that names a copy may copy it: a host directory outside its project, until it has a
+/// schedule or snapshots.
+pub(super) fn needs_request(state: &State, copy: &VolumeRecord) -> bool {
+    copy.is_host_directory()
+        && is_outside_project(state, copy)
+        && set_of(state, copy).is_none()
+        && policy_of(state, &copy.name, copy.node).is_none_or(|policy| policy.cron.is_none())
+}
+
+/// Returns whether `node drain --move-volumes` moves a copy.
+pub fn moves_with_node(state: &State, copy: &VolumeRecord) -> bool {
+    (!is_host_path(&copy.name) || is_copyable(state, copy)) && !needs_request(state, copy)
 }
 
 /// Sets or removes the policy of a volume or, if `volume` is empty, the default. Also returns warnings.
@@ -83,11 +111,17 @@ pub fn set_policy(
             ));
         }
         let known = state.backups().default_policy.as_ref();
-        let policy = policy.filter(|it| it.cron.is_some()).map(|it| stored(known, it, None, now));
+        let policy = policy.filter(|it| it.cron.is_some()).map(|it| stored(state, known, it, None, now));
         return Ok((transaction(vec![BackupChange::SetPolicy { volume: None, policy }]), warnings));
     }
     check_name(volume)?;
     check_access(state, user, volume)?;
+    if is_host_path(volume)
+        && policy.is_some()
+        && state.volumes_named(volume).all(|copy| copy.status == Status::Unused)
+    {
+        return Err(BackupError::NoVolume(volume.to_owned()));
+    }
     let known = state.backups().policies.get(volume).map(|it| &**it);
     if known.is_none()
         && state.volumes_named(volume).next().is_none()
@@ -109,7 +143,7 @@ pub fn set_policy(
             "stack {stack} sets x-backup on volume {volume}: its next deployment restores that policy"
         ));
     }
-    let policy = policy.map(|policy| stored(known, policy, None, now));
+    let policy = policy.map(|policy| stored(state, known, policy, None, now));
     Ok((transaction(vec![BackupChange::SetPolicy { volume: Some(volume.to_owned()), policy }]), warnings))
 }
 
@@ -142,7 +176,12 @@ pub fn declare_policies(
             continue;
         }
         // A template applies only to the volumes that the stack's own mounts expand to, and those are authorized.
-        if is_host_path(volume) || !Template::is_in(volume) {
+        if is_host_path(volume) {
+            check_admin(user, volume)?;
+            if !state.has_level(STORAGE_LEVEL) {
+                return Err(BackupError::Unsupported);
+            }
+        } else if !Template::is_in(volume) {
             check_name(volume)?;
             check_access(state, user, volume)?;
         } else if is_of_one_task(volume) {
@@ -152,7 +191,7 @@ pub fn declare_policies(
         }
         let is_external = mounts
             .iter()
-            .any(|it| matches!(&it.kind, MountKind::Volume { options, .. } if options.is_elsewhere()));
+            .any(|it| matches!(&it.kind, MountKind::Volume { options, .. } if options.is_elsewhere() && options.host_directory().is_none()));
         if is_external && policy.cron.is_some() {
             return Err(BackupError::External(volume.clone()));
         }
@@ -163,7 +202,7 @@ pub fn declare_policies(
         warnings.extend(
             placement_warning(state, policy).filter(|it| policy.cron.is_some() && !warnings.contains(it)),
         );
-        let policy = Some(stored(known, policy.clone(), Some(stack), now));
+        let policy = Some(stored(state, known, policy.clone(), Some(stack), now));
         changes.push(BackupChange::SetPolicy { volume: Some(volume.clone()), policy });
     }
     for (volume, known) in stored_policies {
@@ -184,13 +223,19 @@ pub fn declare_policies(
 }
 
 fn stored(
+    state: &State,
     known: Option<&StoredPolicy>,
     policy: BackupPolicy,
     stack: Option<&str>,
     now: Timestamp,
 ) -> Box<StoredPolicy> {
     let since = known.filter(|known| known.policy.cron == policy.cron).map_or(now, |known| known.since);
-    Box::new(StoredPolicy { policy, stack: stack.map(str::to_owned), since })
+    Box::new(StoredPolicy {
+        policy,
+        stack: stack.map(str::to_owned),
+        since,
+        covers_all_storage: state.has_level(STORAGE_LEVEL),
+    })
 }
 
 /// Rejects a schedule that cannot run on a volume's copies. A node that is down may return.
@@ -200,6 +245,9 @@ fn check_copies(state: &State, volume: &str, policy: &BackupPolicy) -> Result<()
     {
         if copy.contents == Contents::External {
             return Err(BackupError::External(volume.to_owned()));
+        }
+        if copy.status == Status::Used {
+            check_directories(state, volume, copy.node)?;
         }
         if let Err(error @ BackupError::OldNode(_)) = check_node(state, copy.node) {
             return Err(error);

@@ -1,44 +1,64 @@
 //! Which volumes change nodes together, and which node can take them and their services.
 
-use super::{BackupError, mounts::mounters, select::check_node, switch::volume_changes};
+use super::{
+    BackupError,
+    mounts::mounters,
+    policy::{is_copyable, needs_request},
+    select::{check_directories, check_node, is_ready},
+    switch::volume_changes,
+};
 use crate::{
     orchestrator::{new_task, takes_tasks},
     queries::{
         contacts::{Contact, Liveness},
-        dependencies, placement,
+        dependencies,
+        host_directories::{root_of, with_nested},
+        placement,
     },
     scheduler,
     state::{
         Change, NewTask, State, Transaction,
         derived::{
-            claims::{claims, is_host_path, mounted_name},
+            claims::{Claim, claims, mounted_name},
             nodes::hostname,
             tasks::is_live,
-            volume_binding::{kept, kept_volumes},
         },
         invariants::holds::Mounter,
         records::{
             backups::Operation,
-            volumes::{Contents, Owner, VolumeRecord},
+            volumes::{Contents, Owner, Storage, VolumeRecord},
         },
     },
     updater::preflight::TrialIds,
     volumes::stand_ins,
 };
-use proto::model::{DesiredState, NodeId, ServiceId, SlotKey, TaskState, TaskStatus, Timestamp};
+use proto::model::{
+    DesiredState, NodeId, ServiceId, SlotKey, TaskState, TaskStatus, Timestamp, host_path::contains,
+};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// How many nodes are tried for an operation without a target. Each trial runs the scheduler.
 const TRIALS_MAX: usize = 32;
 
-/// Returns a volume, followed by those that are mounted together with it on a node, transitively.
+/// Returns a volume, followed by those that are mounted together with it on a node, transitively. Host directories that
+/// [need a request](needs_request) follow only each other.
 pub(super) fn group(state: &State, name: &str, node: NodeId) -> Vec<String> {
+    let is_requested = state.volume(name, node).is_some_and(|copy| needs_request(state, copy));
     let (mut names, mut queue) = (vec![name.to_owned()], mounters(state, name, node));
     while let Some(mounter) = queue.pop() {
-        for other in kept_volumes(&mounter.spec.task).map(|source| mounter.expand(source)) {
-            if names.contains(&other)
-                || state.volume(&other, node).is_some_and(|it| it.contents == Contents::External)
-            {
+        for claim in claims(mounter.spec).filter(|claim| claim.binds) {
+            let source = mounter.expand(claim.source);
+            let follows = |copy: &VolumeRecord| {
+                let fails_over =
+                    !is_ready(state, node) && !stand_ins(state, mounter.spec, &copy.name, node).is_empty();
+                is_copyable(state, copy) && (is_requested || !needs_request(state, copy)) && !fails_over
+            };
+            let other = match root_of(state, &source, node) {
+                Some(copy) if follows(copy) => copy.name.clone(),
+                None if !claim.is_on_host() => source,
+                _ => continue,
+            };
+            if names.contains(&other) {
                 continue;
             }
             let more = mounters(state, &other, node);
@@ -97,6 +117,15 @@ pub(super) fn check(state: &State, operation: &Operation, now: Timestamp) -> Res
         return if is_taken { Err(BackupError::NameTaken(name.to_owned())) } else { Ok(()) };
     }
     for volume in &operation.volumes {
+        check_directories(state, &volume.name, target)?;
+        // A part that is in use would be hidden, and one that was moved there would hide the new data.
+        if let Some(part) = with_nested(state, &volume.name, target).into_iter().find(|part| {
+            source != target
+                && operation.names().all(|name| name != part.name)
+                && (part.storage == Storage::Moved || !mounters(state, &part.name, target).is_empty())
+        }) {
+            return Err(BackupError::Occupied { volume: part.name.clone(), node: part.hostname.clone() });
+        }
         for copy in [source, target].into_iter().filter_map(|node| state.volume(&volume.name, node)) {
             if copy.contents == Contents::External {
                 return Err(BackupError::External(volume.name.clone()));
@@ -123,18 +152,19 @@ pub(super) fn check(state: &State, operation: &Operation, now: Timestamp) -> Res
         }
         mounters(state, name, source)
             .into_iter()
-            .try_for_each(|mounter| check_slot(mounter, name, target))?;
+            .try_for_each(|mounter| check_slot(mounter, name, operation))?;
     }
     try_scheduling(state, operation, now)
 }
 
 /// Checks what ties a slot to its node, even if it has no task now.
-fn check_slot(mounter: Mounter<'_>, name: &str, target: NodeId) -> Result<(), BackupError> {
+fn check_slot(mounter: Mounter<'_>, name: &str, operation: &Operation) -> Result<(), BackupError> {
+    let target = operation.target;
     let Mounter { state, spec, slot, node: source } = mounter;
     let (service, node) = (spec.name.clone(), hostname(state, target));
     let follows = mounter
         .mounts_of(name)
-        .all(|(it, mount)| kept(mount).is_some() && mounted_name(it, &spec.name, slot).is_some());
+        .all(|(it, mount)| Claim::of(mount).is_some() && mounted_name(it, &spec.name, slot).is_some());
     if !follows || matches!(slot, SlotKey::Node(_)) {
         return Err(BackupError::PerNode { volume: name.to_owned(), service });
     }
@@ -146,13 +176,18 @@ fn check_slot(mounter: Mounter<'_>, name: &str, target: NodeId) -> Result<(), Ba
             why: format!("it does not meet the constraint {unmet}"),
         });
     }
-    for claim in claims(spec).filter(|claim| is_host_path(claim.source)) {
+    for claim in claims(spec).filter(|claim| claim.is_on_host()) {
         let Some(path) = mounted_name(claim.source, &spec.name, slot) else { continue };
+        if operation.names().any(|moved| contains(moved, &path)) {
+            continue;
+        }
         let has_files = |copy: &VolumeRecord| copy.contents != Contents::Empty;
         let is_missing = if state.homes_of(spec, slot).any(|home| home == (claim.source, source)) {
             !stand_ins(state, spec, &path, source).contains(&target)
         } else {
-            state.volumes_named(&path).any(has_files) && !state.volume(&path, target).is_some_and(has_files)
+            !claim.is_device
+                && state.volumes_named(&path).any(has_files)
+                && !state.volume(&path, target).is_some_and(has_files)
         };
         if is_missing {
             return Err(BackupError::HostPath { service, path, node });

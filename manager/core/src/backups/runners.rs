@@ -2,10 +2,10 @@
 
 use super::select::check_node;
 use crate::{
-    queries::placement::first_unmet,
+    queries::{host_directories::is_outside_project, placement::first_unmet},
     state::{
         Change, State, Transaction,
-        derived::claims::{claims, is_host_path},
+        derived::claims::claims,
         records::{backups::BackupChange, volumes::Status},
     },
 };
@@ -35,7 +35,7 @@ pub fn runners(state: &State, transaction: &Transaction) -> BTreeSet<NodeId> {
 fn hosts(state: &State, volume: Option<&str>) -> Vec<NodeId> {
     let copies = state.volumes().filter(|copy| match volume {
         Some(name) => copy.name == name && copy.status != Status::Abandoned,
-        None => !is_host_path(&copy.name) && copy.status == Status::Used,
+        None => !is_outside_project(state, copy) && copy.status == Status::Used,
     });
     let mut nodes: Vec<NodeId> = copies.map(|copy| copy.node).collect();
     if nodes.is_empty() {

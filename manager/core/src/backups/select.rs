@@ -1,19 +1,24 @@
 //! Finds the volumes, snapshots and operations that a request names, among those that its user may reach.
 
-use super::{BackupError, mounts::mounters, sources};
+use super::{BackupError, mounts::mounters, policy::needs_request, sources};
 use crate::{
-    queries::{backups::copy_of, find, ownership::is_own_volume},
+    queries::{
+        backups::copy_of,
+        find,
+        host_directories::{is_volume, root_of},
+        ownership::is_own_volume,
+    },
     state::{
         State,
         derived::nodes::hostname,
         records::{
             backups::{BackupSet, Operation, Snapshot},
-            volumes::{Contents, Owner, Status, VolumeRecord},
+            volumes::{Contents, Owner, Status, Storage, VolumeRecord},
         },
     },
 };
 use proto::{
-    model::{NodeId, NodeState, User},
+    model::{NodeId, NodeState, User, UserRole, host_path::is_host_path},
     wire,
 };
 
@@ -33,7 +38,35 @@ pub(super) fn is_ready(state: &State, node: NodeId) -> bool {
     state.node(node).is_some_and(|node| node.status.state == NodeState::Ready)
 }
 
+pub(super) fn check_admin(user: Option<&User>, directory: &str) -> Result<(), BackupError> {
+    if user.is_none_or(|user| user.level >= UserRole::Admin) {
+        Ok(())
+    } else {
+        Err(BackupError::HostDenied(directory.to_owned()))
+    }
+}
+
+/// Checks that a node can run the steps for a volume that is or was a host directory.
+pub(super) fn check_directories(state: &State, name: &str, node: NodeId) -> Result<(), BackupError> {
+    let is_plain =
+        !is_host_path(name) && state.volumes_named(name).all(|copy| copy.storage == Storage::Named);
+    if is_plain || state.manages_directories(node) {
+        Ok(())
+    } else {
+        Err(BackupError::NoHostDirectories(hostname(state, node)))
+    }
+}
+
+/// Rejects a host path that is only a part of a volume.
+pub(super) fn check_whole(state: &State, name: &str, node: NodeId) -> Result<(), BackupError> {
+    let root = root_of(state, name, node).filter(|root| root.name != name);
+    root.map_or(Ok(()), |root| Err(BackupError::Nested { path: name.to_owned(), root: root.name.clone() }))
+}
+
 pub(super) fn check_access(state: &State, user: Option<&User>, volume: &str) -> Result<(), BackupError> {
+    if state.volumes_named(volume).any(|copy| copy.status == Status::Used && needs_request(state, copy)) {
+        check_admin(user, volume)?;
+    }
     if user.is_none_or(|user| is_own_volume(user, state, volume)) {
         Ok(())
     } else {
@@ -65,7 +98,11 @@ pub(super) fn find_copy<'a>(
     let mut copies =
         Vec::from_iter(state.volumes_named(name).filter(|it| is_named(state, node, it.node, &it.hostname)));
     let rank = |copy: &VolumeRecord| {
-        (!mounters(state, name, copy.node).is_empty(), copy.status != Status::Abandoned)
+        (
+            !mounters(state, name, copy.node).is_empty(),
+            is_volume(state, copy),
+            copy.status != Status::Abandoned,
+        )
     };
     let best = copies.iter().map(|copy| rank(copy)).max();
     copies.retain(|copy| Some(rank(copy)) == best);
@@ -75,6 +112,9 @@ pub(super) fn find_copy<'a>(
         [copy] if copy.contents == Contents::External => Err(BackupError::External(name.to_owned())),
         [copy] if copy.status == Status::Abandoned => {
             Err(BackupError::Abandoned { volume: name.to_owned(), node: copy.hostname.clone() })
+        }
+        [copy] if !is_volume(state, copy) => {
+            check_whole(state, name, copy.node).and(Err(BackupError::NoVolume(name.to_owned())))
         }
         [copy] => Ok(copy),
         _ => Err(ambiguous(name, copies.iter().map(|copy| copy.hostname.as_str()).collect())),

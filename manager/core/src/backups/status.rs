@@ -8,7 +8,10 @@ use super::{
     select::{check_node, is_ready, may_see, owns},
 };
 use crate::{
-    queries::backups::set_of,
+    queries::{
+        backups::set_of,
+        host_directories::{is_outside_project, is_volume},
+    },
     state::{
         State,
         derived::{claims::is_host_path, nodes::hostname},
@@ -17,7 +20,6 @@ use crate::{
             volumes::{Contents, Owner, Status, VolumeRecord},
         },
     },
-    volumes::users,
 };
 use proto::{
     model::{BackupMode, Timestamp, User},
@@ -35,19 +37,23 @@ pub fn list(
     let backups = state.backups();
     let is_wanted = |name: &str| request.volume.is_empty() || request.volume == name;
     let (mut volumes, mut listed, mut writable_binds) = (Vec::new(), BTreeSet::new(), 0);
+    let mut default_is_partial = false;
     let local = state
         .volumes()
         .filter(|copy| copy.contents != Contents::External && copy.status != Status::Abandoned);
     for copy in local.filter(|copy| is_wanted(&copy.name) && owns(user, &copy.owner)) {
         let has_data = copy.contents == Contents::Data;
-        if is_host_path(&copy.name) {
-            writable_binds +=
-                u32::from(has_data && copy.status == Status::Used && !users(state, copy).is_empty());
+        if !is_volume(state, copy) {
             continue;
         }
         let set = set_of(state, copy);
         listed.extend(set.map(|set| set.id));
         let status = of_copy(state, copy, set, request.all_snapshots, now);
+        writable_binds += u32::from(is_host_path(&copy.name) && has_data && status.is_unprotected);
+        default_is_partial |= status.is_unprotected
+            && !is_outside_project(state, copy)
+            && state.manages_directories(copy.node)
+            && backups.default_policy.as_ref().is_some_and(|it| !it.covers_all_storage);
         if has_data || set.is_some() || status.policy.is_some() || !status.services.is_empty() {
             volumes.push(status);
         }
@@ -69,6 +75,7 @@ pub fn list(
         is_standby: backups.is_standby,
         holds_services: backups.holds_services,
         writable_binds,
+        default_is_partial,
         cluster_backup_at: backups.cluster_copy.at.map(|at| at.0),
         cluster_backup_error: backups
             .cluster_copy

@@ -8,6 +8,7 @@ use super::{
     transaction,
 };
 use crate::{
+    queries::host_directories::with_nested,
     state::{
         Change, Expect, ObjectId, State, Transaction,
         derived::nodes::hostname,
@@ -15,12 +16,12 @@ use crate::{
             backups::{
                 BackupChange, Operation, OperationId, OperationKind, OperationVolume, Phase, Retirement,
             },
-            volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord},
+            volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord},
         },
     },
     volumes::check_removal,
 };
-use proto::model::{NodeId, Timestamp, volume_backup::kept_name};
+use proto::model::{NodeId, Timestamp, host_path::is_host_path, volume_backup::kept_name};
 
 /// Returns the name of the volume that receives the data which a commit replaces; empty if there must be none.
 pub fn replaced_name(operation: &Operation, volume: &OperationVolume) -> String {
@@ -28,6 +29,14 @@ pub fn replaced_name(operation: &Operation, volume: &OperationVolume) -> String 
         Some(_) => String::new(),
         None => kept_name(&volume.name, "replaced", operation.started_at),
     }
+}
+
+/// Returns the first volume whose host directory an operation overwrites.
+pub(super) fn overwritten_directory<'a>(state: &State, operation: &'a Operation) -> Option<&'a str> {
+    let is_directory = |name: &&str| {
+        state.volume(name, operation.target).map_or(is_host_path(name), VolumeRecord::is_host_directory)
+    };
+    operation.names().find(is_directory).filter(|_| operation.is_in_place())
 }
 
 pub(super) fn retirement(
@@ -78,14 +87,17 @@ pub fn switch(
                 hostname(state, target)
             ));
         }
-        if source != target && state.volume(&volume.name, source).is_some_and(|copy| !copy.is_lost(state)) {
+        if source != target
+            && let Some(copy) = state.volume(&volume.name, source).filter(|copy| !copy.is_lost(state))
+        {
             let (label, period) = if is_move { ("moved", " for 24 hours") } else { ("diverged", "") };
             let old = Retirement { expires: is_move, ..retirement(operation, volume, source, label) };
-            notes.push(format!(
-                "node {} keeps its copy as volume {}{period}",
-                hostname(state, source),
-                old.keep_as
-            ));
+            let node = hostname(state, source);
+            notes.push(if copy.is_host_directory() {
+                format!("the directory of {} stays on node {node}, unused; its data is now in the data directory of node {}", copy.name, hostname(state, target))
+            } else {
+                format!("node {node} keeps its copy as volume {}{period}", old.keep_as)
+            });
             changes.push(BackupChange::PutRetirement(old));
         }
         if let Some(mut set) = volume.set.and_then(|id| state.backups().set(id)).cloned() {
@@ -112,9 +124,24 @@ pub(super) fn volume_changes(state: &State, operation: &Operation) -> Vec<Volume
         let is_declared_external = state.volumes_named(name).any(|copy| copy.is_declared_external);
         // A used copy is required to exist, so no task starts on an empty one.
         let new = record(state, name, to, &volume.owner, Status::Used);
-        changes.extend(new.map(|new| VolumeChange::Put(VolumeRecord { is_declared_external, ..new })));
-        if from != to && operation.new_name().is_none() {
-            changes.push(VolumeChange::Replace { name: name.to_owned(), from, to });
+        let Some(mut new) = new.map(|new| VolumeRecord { is_declared_external, ..new }) else { continue };
+        if from == to || operation.new_name().is_some() {
+            changes.push(VolumeChange::Put(new));
+            continue;
+        }
+        if is_host_path(name) || state.volumes_named(name).any(|copy| copy.storage != Storage::Named) {
+            (new.storage, new.is_provided) = (Storage::Moved, false);
+        }
+        changes.extend([VolumeChange::Put(new), VolumeChange::Replace { name: name.to_owned(), from, to }]);
+        for part in with_nested(state, name, from) {
+            if operation.names().all(|whole| whole != part.name)
+                && part.storage == Storage::Named
+                && part.status != Status::Abandoned
+            {
+                let new = record(state, &part.name, to, &part.owner, part.status);
+                changes.extend(new.map(|new| VolumeChange::Put(VolumeRecord { is_provided: false, ..new })));
+                changes.push(VolumeChange::Replace { name: part.name.clone(), from, to });
+            }
         }
     }
     changes
@@ -162,8 +189,16 @@ pub fn record_renamed(state: &State, old: &Retirement, is_kept: bool, now: Times
     }]);
     let kept = record(state, &old.keep_as, old.node, &old.owner, Status::Unused).filter(|_| is_kept);
     let mut records = Vec::from_iter(kept.map(VolumeChange::Put));
-    // Removing a binding would let its slot start empty.
-    if state.bound_to(&old.name, old.node).next().is_none() {
+    if is_host_path(&old.name) {
+        // The user's directory still exists. Without its record, it would be found again and attract tasks.
+        let abandoned = record(state, &old.name, old.node, &old.owner, Status::Abandoned);
+        records.extend(
+            abandoned.map(|it| {
+                VolumeChange::Put(VolumeRecord { storage: Storage::Named, is_provided: false, ..it })
+            }),
+        );
+    } else if state.bound_to(&old.name, old.node).next().is_none() {
+        // Removing a binding would let its slot start empty.
         records.push(VolumeChange::Remove { name: old.name.clone(), node: old.node, as_of: u64::MAX });
     }
     renamed.changes.push(Change::ChangeVolumes(records));

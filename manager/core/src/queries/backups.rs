@@ -8,7 +8,7 @@ use crate::state::{
         volumes::{Status, VolumeRecord},
     },
 };
-use proto::model::{BackupMode, NodeId, ServiceMode, SlotKey};
+use proto::model::{BackupMode, NodeId, ServiceMode, SlotKey, host_path::contains};
 
 /// An operation is using a volume.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -26,8 +26,10 @@ impl Busy {
 
 /// Checks that no operation reads or replaces a volume.
 pub fn check_idle(state: &State, name: &str) -> Result<(), Busy> {
-    let found =
-        state.backups().active().find(|it| it.kind.touches_volumes() && it.names().any(|busy| busy == name));
+    let found = state
+        .backups()
+        .active()
+        .find(|it| it.kind.touches_volumes() && it.names().any(|busy| contains(busy, name)));
     found.map_or(Ok(()), |operation| Err(Busy::of(operation)))
 }
 

@@ -201,8 +201,12 @@ fn add_backups(harness: &mut TestHarness) {
         set: Some(set.id),
         snapshot: "live".into(),
     };
-    let policy =
-        StoredPolicy { policy: "@hourly,copies=1".parse().unwrap(), stack: Some("shop".into()), since: at };
+    let policy = StoredPolicy {
+        policy: "@hourly,copies=1".parse().unwrap(),
+        stack: Some("shop".into()),
+        since: at,
+        covers_all_storage: false,
+    };
     let target = BackupTarget { url: "s3:https://s3.example/b".into(), ..BackupTarget::default() };
     harness.change(Change::ChangeBackups(vec![
         BackupChange::SetPolicy { volume: None, policy: Some(Box::new(policy.clone())) },

@@ -12,7 +12,7 @@ use super::{
         tasks::is_live,
         volume_binding::kept_volumes,
     },
-    records::volumes::{Contents, Status},
+    records::volumes::{Contents, Status, VolumeRecord},
 };
 use proto::model::{
     Name, NodeId, REVISIONS_MAX, ServiceId, ServiceSpec, SlotKey, Task, TaskId, cluster::HOMES_LEVEL,
@@ -73,6 +73,15 @@ impl State {
     /// Returns the slots that are bound to a copy, including those of removed services.
     pub(crate) fn bound_to(&self, name: &str, node: NodeId) -> impl Iterator<Item = (&Name, SlotKey)> {
         self.bindings_to(name, node).map(|key| (&key.service, key.slot))
+    }
+
+    /// Returns the current specs of the slots that must return to a copy.
+    pub(crate) fn bound_specs<'a>(&'a self, copy: &'a VolumeRecord) -> impl Iterator<Item = &'a ServiceSpec> {
+        self.bound_to(&copy.name, copy.node).filter_map(move |(service, slot)| {
+            let spec = &*self.service_named(service)?.spec;
+            let is_it = |(source, _)| mounted_name(source, service, slot).as_ref() == Some(&copy.name);
+            self.homes_of(spec, slot).any(is_it).then_some(spec)
+        })
     }
 
     fn bindings_to(&self, name: &str, node: NodeId) -> impl Iterator<Item = &VolumeBindingKey> {

@@ -30,6 +30,12 @@ impl State {
         rest.map(|(_, record)| &**record).take_while(move |record| record.name == name)
     }
 
+    /// Returns the records whose names start with a prefix.
+    pub(crate) fn volumes_from<'a>(&'a self, prefix: &str) -> impl Iterator<Item = &'a VolumeRecord> {
+        let rest = self.volumes.range((prefix.to_owned(), Id::from_bits(0))..);
+        rest.map(|(_, record)| &**record).take_while(move |record| record.name.starts_with(prefix))
+    }
+
     /// Returns a node's copy of a volume or host path.
     pub fn volume(&self, name: &str, node: NodeId) -> Option<&VolumeRecord> {
         self.volumes.get(&(name.to_owned(), node)).map(AsRef::as_ref)

@@ -5,7 +5,11 @@
 
 use super::{Sharing, sharing::must_spread};
 use crate::{
-    queries::{backups::is_restorable, placement},
+    queries::{
+        backups::{is_restorable, set_of},
+        host_directories::root_of,
+        placement,
+    },
     state::{
         State,
         derived::{
@@ -13,7 +17,7 @@ use crate::{
             nodes::is_available,
             volume_binding::{is_of_one_slot, shown},
         },
-        records::volumes::{Contents, Owner, Status, VolumeRecord, hostname},
+        records::volumes::{Contents, Owner, Status, Storage, VolumeRecord, hostname},
     },
 };
 use proto::model::{NodeId, ServiceSpec, SlotKey, stack::stack_of};
@@ -48,10 +52,10 @@ pub(crate) enum Missing {
 
 fn recovery(name: &str, has_snapshot: &bool) -> String {
     let adopt = format!("to use a copy on another node: shoal volume adopt --node NODE {name}");
-    if is_host_path(name) {
-        adopt
-    } else if *has_snapshot {
+    if *has_snapshot {
         format!("to restore its last snapshot: shoal volume restore {name}; {adopt}")
+    } else if is_host_path(name) {
+        adopt
     } else {
         format!("to restore it: shoal volume import --node NODE {name}; {adopt}")
     }
@@ -283,6 +287,11 @@ impl Search<'_, '_> {
 
 /// Returns the nodes to which a task may fail over from a host path on `home`: those where the user provided it, with contents.
 pub(crate) fn stand_ins(state: &State, spec: &ServiceSpec, name: &str, home: NodeId) -> Nodes {
+    // A user who moves or backs up a path does not regard other nodes' files as its data.
+    let is_data = |root: &VolumeRecord| root.storage == Storage::Moved || set_of(state, root).is_some();
+    if root_of(state, name, home).is_some_and(is_data) {
+        return Nodes::new();
+    }
     let provided = state
         .volumes_named(name)
         .filter(|it| it.is_observed && is_host_path(name))

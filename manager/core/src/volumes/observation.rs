@@ -141,7 +141,9 @@ fn surplus_paths<'a>(state: &State, mut paths: Vec<&'a VolumeRecord>) -> Vec<&'a
         let mounted: BTreeSet<String> =
             state.services().flat_map(|service| host_paths(&service.spec)).collect();
         paths.retain(|path| {
-            !mounted.contains(&path.name) && state.bound_to(&path.name, path.node).next().is_none()
+            path.storage != Storage::Moved
+                && !mounted.contains(&path.name)
+                && state.bound_to(&path.name, path.node).next().is_none()
         });
         paths.sort_by_key(|path| path.version);
     }

@@ -2,11 +2,14 @@
 
 use super::{usage::transaction, users};
 use crate::{
-    queries::backups::{Busy, check_idle},
+    queries::{
+        backups::{Busy, check_idle},
+        host_directories::with_nested,
+    },
     state::{
         State, Transaction,
         derived::claims::{is_host_path, named_sources},
-        records::volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord},
+        records::volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord},
     },
 };
 use proto::model::{Name, NodeId, ServiceSpec, StackSpec, stack::stack_of};
@@ -47,7 +50,8 @@ pub(crate) fn check_unneeded(
     force: bool,
 ) -> Result<(), RemovalError> {
     if let Some(copy) = state.volume(name, node) {
-        match (users(state, copy).pop_first(), copy.is_lost(state)) {
+        let user = with_nested(state, name, node).into_iter().find_map(|part| users(state, part).pop_first());
+        match (user, copy.is_lost(state)) {
             (Some(service), false) => return Err(RemovalError::InUse(service)),
             (Some(service), true) if !force => return Err(RemovalError::Awaited(service)),
             (_, true) => return Ok(()),
@@ -85,7 +89,11 @@ fn specs_naming<'a>(state: &'a State, name: &'a str) -> impl Iterator<Item = &'a
 /// the external volumes that only it mounts.
 pub fn is_defined_by_stack(state: &State, copy: &VolumeRecord) -> bool {
     let Owner::Stack(stack) = &copy.owner else { return false };
-    copy.name.strip_prefix(stack.as_str()).is_some_and(|rest| rest.starts_with('_'))
+    // Of a lost host path, only the record is left.
+    let is_lost_path = is_host_path(&copy.name) && copy.is_lost(state);
+    (is_lost_path
+        || copy.storage == Storage::Named
+            && copy.name.strip_prefix(stack.as_str()).is_some_and(|rest| rest.starts_with('_')))
         && copy.contents != Contents::External
         && !state.volumes_named(&copy.name).any(|copy| copy.is_declared_external)
         && specs_naming(state, &copy.name).all(|spec| stack_of(&spec.labels) == Some(stack.as_str()))

@@ -6,14 +6,14 @@ use crate::{
     state::{
         Change, State, Transaction,
         derived::{
-            claims::{describe, is_host_path, mounted_name},
+            claims::{describe, is_host_path},
             tasks::holds_node,
             volume_usage::{is_mounted, tasks_on_copy},
         },
         records::volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord, hostname},
     },
 };
-use proto::model::{Name, NodeId, ServiceSpec};
+use proto::model::{Name, NodeId};
 use std::collections::BTreeSet;
 
 /// Why a copy cannot be adopted.
@@ -49,16 +49,8 @@ pub enum VolumeError {
 /// Returns the services that have a task on a copy, or whose next task must return to it.
 pub fn users(state: &State, copy: &VolumeRecord) -> BTreeSet<Name> {
     let tasks = tasks_on_copy(state, &copy.name, copy.node).filter(|task| holds_node(task));
-    let specs = tasks.map(|task| &*task.spec).chain(bound_specs(state, copy));
+    let specs = tasks.map(|task| &*task.spec).chain(state.bound_specs(copy));
     specs.map(|spec| spec.name.clone()).collect()
-}
-
-fn bound_specs<'a>(state: &'a State, copy: &'a VolumeRecord) -> impl Iterator<Item = &'a ServiceSpec> {
-    state.bound_to(&copy.name, copy.node).filter_map(move |(service, slot)| {
-        let spec = &*state.service_named(service)?.spec;
-        let is_it = |(source, _)| mounted_name(source, service, slot).as_ref() == Some(&copy.name);
-        state.homes_of(spec, slot).any(is_it).then_some(spec)
-    })
 }
 
 /// Returns the data on a node, each with the services that wait while the node is unavailable.
@@ -66,7 +58,7 @@ pub fn waiting_without(state: &State, node: NodeId) -> Vec<(&VolumeRecord, BTree
     let mut data = Vec::new();
     for copy in state.volumes().filter(|copy| copy.node == node) {
         let waiting =
-            bound_specs(state, copy).filter(|spec| stand_ins(state, spec, &copy.name, node).is_empty());
+            state.bound_specs(copy).filter(|spec| stand_ins(state, spec, &copy.name, node).is_empty());
         let waiting: BTreeSet<Name> = waiting.map(|spec| spec.name.clone()).collect();
         let is_data =
             copy.contents == Contents::Data && (!is_host_path(&copy.name) || copy.status == Status::Used);

@@ -2,7 +2,7 @@
 
 use crate::api::volume_access::has_access;
 use manager_core::{
-    queries::ownership::is_own,
+    queries::{host_directories::is_volume, ownership::is_own},
     state::{
         ObjectId, State,
         derived::{claims::is_host_path, edge_service::edge_service},
@@ -11,7 +11,7 @@ use manager_core::{
     volumes::{is_defined_by_stack, users},
 };
 use proto::{
-    model::{NodeId, Service, ServiceId, TaskState, User},
+    model::{NodeId, Service, ServiceId, TaskState, User, mount_options::LOCAL_DRIVER},
     wire::{
         ClusterVolume, NodeAllocation, NodeQuery, NodeQueryResult, VolumeSummary,
         cluster_volume::Status as WireStatus,
@@ -68,12 +68,20 @@ pub(super) fn volumes(
     results: Vec<(NodeId, NodeQueryResult)>,
 ) -> Vec<ClusterVolume> {
     let mut volumes = Vec::new();
-    for (node, result) in results {
+    for (node, mut result) in results {
+        let paths = state
+            .volumes()
+            .filter(|copy| copy.node == node && is_host_path(&copy.name) && is_volume(state, copy));
+        result.volumes.extend(paths.map(|copy| VolumeSummary {
+            name: copy.name.clone(),
+            driver: LOCAL_DRIVER.to_owned(),
+            ..Default::default()
+        }));
         nodes.remove(&node);
         volumes.extend(result.volumes.into_iter().map(|summary| volume(user, state, node, summary)));
     }
     // A lost host path is listed so that it can be forgotten.
-    let records = state.volumes().filter(|copy| !is_host_path(&copy.name) || copy.is_lost(state));
+    let records = state.volumes().filter(|copy| is_volume(state, copy) || copy.is_lost(state));
     for copy in records.filter(|copy| nodes.contains(&copy.node)) {
         let summary = VolumeSummary { name: copy.name.clone(), ..Default::default() };
         volumes.push(ClusterVolume { is_unreachable: true, ..volume(user, state, copy.node, summary) });

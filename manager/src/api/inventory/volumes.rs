@@ -8,7 +8,11 @@ use crate::{
     rpc::status::{of_find, of_propose},
 };
 use manager_core::{
-    queries::find::{self, FindError},
+    backups,
+    queries::{
+        find::{self, FindError},
+        host_directories::is_volume,
+    },
     state::{State, derived::claims::is_host_path},
     volumes::{self, VolumeError},
 };
@@ -36,7 +40,9 @@ impl InventoryService {
         let selected = select_nodes(&state, &request.node)?;
         let mut members: Vec<NodeId> =
             selected.iter().copied().filter(|&id| state.node(id).is_some()).collect();
-        let refreshed = self.refresh.nodes(members.clone(), &BTreeSet::new()).await.map_err(of_propose)?;
+        let paths = state.volumes().filter(|copy| is_host_path(&copy.name) && is_volume(&state, copy));
+        let paths = paths.map(|copy| copy.name.clone()).collect();
+        let refreshed = self.refresh.nodes(members.clone(), &paths).await.map_err(of_propose)?;
         members.retain(|node| !refreshed.failures.contains_key(node));
         let query = NodeQuery { volumes: true, sizes: request.sizes, ..Default::default() };
         let queries = members.into_iter().map(|node| (node, query.clone())).collect();
@@ -68,6 +74,12 @@ impl InventoryService {
             return Err(failed(
                 "the node is unreachable: retry when it is back, or run `shoal node rm`".into(),
             ));
+        }
+        if !is_lost
+            && is_host_path(&name)
+            && state.volume(&name, node).is_some_and(|it| it.is_host_directory())
+        {
+            return Err(failed("Shoal never deletes a directory of the host: delete it on the node".into()));
         }
         // Only admins may mount a plugin's volume.
         if !is_lost && !is_admin(author) && copy.volume.as_ref().is_some_and(|it| it.driver != LOCAL_DRIVER) {
@@ -132,6 +144,7 @@ impl InventoryService {
         data.retain(|(copy, services)| !services.is_empty() || !is_spare(&copy.name));
         let data = data.into_iter().map(|(copy, services)| NodeData {
             name: copy.name.clone(),
+            is_movable: Some(backups::moves_with_node(&state, copy)),
             services: services.iter().map(ToString::to_string).collect(),
         });
         Ok(data.collect())

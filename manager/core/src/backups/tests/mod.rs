@@ -1,6 +1,7 @@
 //! Backups, restores and moves on a cluster of four nodes, where the stack `shop` has a database on the first.
 
 mod faults;
+mod host_directories;
 mod operations;
 mod snapshots;
 

@@ -5,7 +5,7 @@ use crate::state::{
     derived::{claims::named_sources, nodes::hostname},
     records::backups::{Operation, Phase, VolumeBackups},
 };
-use proto::model::{Mount, NodeId, ServiceSpec, SlotKey, Task, Template, TemplateField};
+use proto::model::{Mount, NodeId, ServiceSpec, SlotKey, Task, Template, TemplateField, host_path::contains};
 
 impl VolumeBackups {
     /// Returns false if [`pending_reason`] is `None` for every task.
@@ -102,9 +102,9 @@ impl<'a> Mounter<'a> {
         source.parse::<Template>().map_or_else(|_| source.to_owned(), |template| template.fill(value))
     }
 
-    /// Returns its mounts of a volume, each with the name in the spec.
+    /// Returns its mounts of a volume or of a part of a host path, each with the name in the spec.
     pub fn mounts_of(self, name: &str) -> impl Iterator<Item = (&'a str, &'a Mount)> {
-        named_sources(self.spec).filter(move |(source, _)| self.expand(source) == name)
+        named_sources(self.spec).filter(move |(source, _)| contains(name, &self.expand(source)))
     }
 
     pub fn mounts(self, name: &str) -> bool {

@@ -1,7 +1,11 @@
 //! The replicated records of backups, restores and moves.
 
 use super::volumes::{Owner, VolumeRecord};
-use proto::model::{BackupMode, BackupPolicy, BackupTarget, Id, NodeId, Timestamp, id::Kind};
+use proto::model::{
+    BackupMode, BackupPolicy, BackupTarget, Id, NodeId, Timestamp,
+    host_path::{contains, storage_name},
+    id::Kind,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -57,6 +61,9 @@ pub struct StoredPolicy {
     pub stack: Option<String>,
     /// When its schedule was set.
     pub since: Timestamp,
+    /// False for a policy from before feature level 14, which as the default covers only named volumes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub covers_all_storage: bool,
 }
 
 /// The outcome of writing the cluster state to the bucket.
@@ -364,7 +371,7 @@ impl BackupSet {
 
     /// Returns the path of its repositories.
     pub fn repository(&self) -> String {
-        format!("volumes/{}-{}", self.name, self.id)
+        format!("volumes/{}-{}", storage_name(&self.name), self.id)
     }
 
     /// Returns a snapshot by its full ID.
@@ -421,7 +428,8 @@ impl Operation {
 
     /// Returns whether it must not run at the same time as another.
     pub fn conflicts_with(&self, other: &Operation) -> bool {
-        self.id != other.id && self.names().any(|name| other.names().any(|it| it == name))
+        self.id != other.id
+            && self.names().any(|name| other.names().any(|it| contains(it, name) || contains(name, it)))
     }
 
     /// Returns whether it replaces the data of volumes on their own node.

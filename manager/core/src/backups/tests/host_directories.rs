@@ -1,0 +1,109 @@
+//! Host paths as volumes.
+
+use super::*;
+use crate::state::records::{
+    backups::StoredPolicy,
+    volumes::{ProjectPath, Status, Storage},
+};
+use proto::model::{BindOptions, Id, MountKind, Timestamp, TokenDigest, User, UserRole};
+
+const PATH: &str = "/srv/shop/data";
+const NESTED: &str = "/srv/shop/data/uploads";
+
+fn bind(path: &str) -> MountKind {
+    MountKind::Bind {
+        source: path.into(),
+        options: BindOptions { create_source: true, ..Default::default() },
+    }
+}
+
+impl Cluster {
+    /// The database has a volume and a host path, and another service writes below that.
+    fn with_path(is_in_project: bool) -> (Self, ServiceId) {
+        let mut cluster = Self::with(db().mount(bind(PATH)));
+        let web = cluster.harness.create(service("shop_web").of_stack("shop").mount(bind(NESTED)));
+        if is_in_project {
+            let paths = [("./data".to_owned(), ProjectPath { source: PATH.into(), is_file: false })].into();
+            cluster.harness.change(Change::SetProjectPaths { stack: "shop".parse().unwrap(), paths });
+        }
+        cluster.harness.settle();
+        (cluster, web)
+    }
+
+    fn request(&mut self, user: Option<&User>, volume: &str, kind: Kind) -> Result<OperationId, BackupError> {
+        let request = wire::StartVolumeOperationRequest { volume: volume.into(), ..request_for(kind) };
+        let planned = start(&self.harness.state, user, &request, self.harness.now, &mut self.ids)?;
+        self.harness.apply(&planned.transaction);
+        Ok(planned.operation.id)
+    }
+}
+
+#[test]
+fn a_project_path_moves_with_its_volumes_and_another_path_on_request() {
+    for (is_in_project, requested) in [(true, DATA), (false, PATH)] {
+        let (mut cluster, web) = Cluster::with_path(is_in_project);
+        let state = &cluster.harness.state;
+        assert_eq!(moves_with_node(state, state.volume(PATH, id(1)).unwrap()), is_in_project);
+        assert!(matches!(cluster.request(None, NESTED, move_to("node-2")), Err(BackupError::Nested { .. })));
+        let moving = cluster.request(None, requested, move_to("node-2")).unwrap();
+        assert_eq!(cluster.operation(moving).volumes.len(), 2);
+        cluster.complete(moving);
+        assert_eq!((cluster.runs_on(), cluster.harness.live(web)[0].node), (Ok(id(2)), Some(id(2))));
+        for old in cluster.harness.state.backups().retirements.clone() {
+            cluster.harness.apply(&record_renamed(&cluster.harness.state, &old, false, cluster.harness.now));
+        }
+        let copies =
+            Vec::from_iter(cluster.harness.state.volumes_named(PATH).map(|it| (it.status, it.storage)));
+        assert_eq!(copies, [(Status::Abandoned, Storage::Named), (Status::Used, Storage::Moved)]);
+    }
+}
+
+#[test]
+fn the_default_policy_covers_a_project_path_which_is_restored_with_its_volumes() {
+    let (mut cluster, web) = Cluster::with_path(true);
+    cluster.set_policy("", "@hourly");
+    let snapshot = cluster.start_due().unwrap();
+    assert_eq!(Vec::from_iter(cluster.operation(snapshot).names()), [PATH, DATA]);
+    cluster.store(snapshot);
+    cluster.lose(id(1));
+    let restore = cluster.start(restore_on("node-3")).unwrap();
+    cluster.complete(restore);
+    assert_eq!((cluster.runs_on(), cluster.harness.live(web)[0].node), (Ok(id(3)), Some(id(3))));
+}
+
+#[test]
+fn no_default_covers_a_path_outside_the_project_and_one_from_0_3_covers_no_path() {
+    for is_in_project in [true, false] {
+        let (mut cluster, _) = Cluster::with_path(is_in_project);
+        cluster.set_policy("", "@hourly");
+        let default = cluster.harness.state.backups().default_policy.clone().unwrap();
+        let policy = Some(Box::new(StoredPolicy { covers_all_storage: !is_in_project, ..default }));
+        cluster.harness.apply(&transaction(vec![BackupChange::SetPolicy { volume: None, policy }]));
+        let listed = list(&cluster.harness.state, None, &Default::default(), cluster.harness.now);
+        assert_eq!((listed.writable_binds, listed.default_is_partial), (1, is_in_project));
+        cluster.set_policy(PATH, "@daily");
+        assert!(!cluster.status().is_unprotected);
+    }
+}
+
+#[test]
+fn only_an_admin_starts_copying_a_directory_or_restores_into_it() {
+    let (mut cluster, _) = Cluster::with_path(false);
+    let operator = User {
+        id: Id::from_bits(1),
+        name: "eve".parse().unwrap(),
+        level: UserRole::Operator,
+        stacks: Default::default(),
+        stack_prefixes: Default::default(),
+        token: TokenDigest([7; 32]),
+        expiry: None,
+        created_at: Timestamp(0),
+    };
+    let (denied, snapshot) =
+        (Err(BackupError::HostDenied(PATH.into())), || Kind::Snapshot(Default::default()));
+    assert_eq!(cluster.request(Some(&operator), PATH, snapshot()), denied);
+    let taken = cluster.request(None, PATH, snapshot()).unwrap();
+    cluster.store(taken);
+    assert_eq!(cluster.request(Some(&operator), PATH, restore_on("")), denied);
+    assert!(cluster.request(None, PATH, restore_on("")).is_ok());
+}
