@@ -5,7 +5,7 @@
 
 use super::{
     Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample, level_9_sample,
-    level_11_sample, level_12_sample, level_13_sample,
+    level_11_sample, level_12_sample, level_13_sample, level_14_sample,
     samples::{FIRST_RELEASED_LEVEL, audit_event, golden, lost_fields, write_on_demand},
 };
 use crate::{
@@ -113,6 +113,7 @@ fn eventful() -> Journal {
     level_11_sample::add(&mut harness, front);
     level_12_sample::add(&mut harness);
     level_13_sample::add(&mut harness);
+    level_14_sample::add(&mut harness);
     harness
         .edit_cluster(|cluster| cluster.spec.build_constraints = vec!["node.role==worker".parse().unwrap()]);
     Journal { before, transactions: harness.journal.unwrap_or_default(), after: harness.state.to_image() }

@@ -4,7 +4,7 @@
 
 use super::{
     AuditEvent, Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample, level_9_sample,
-    level_11_sample, level_12_sample, level_13_sample,
+    level_11_sample, level_12_sample, level_13_sample, level_14_sample,
 };
 use crate::testing::{TestHarness, network_in, node, service, stack};
 use proto::model::{
@@ -66,6 +66,7 @@ fn sample() -> State {
     level_11_sample::add(&mut harness, front);
     level_12_sample::add(&mut harness);
     level_13_sample::add(&mut harness);
+    level_14_sample::add(&mut harness);
     harness
         .edit_cluster(|cluster| cluster.spec.build_constraints = vec!["node.role==worker".parse().unwrap()]);
     harness.state
@@ -221,6 +222,9 @@ fn states_of_earlier_programs_are_read_whole() {
         }
         if level >= REASONS_LEVEL {
             level_13_sample::assert_present(&state);
+        }
+        if level >= 14 {
+            level_14_sample::assert_present(&state);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! An upgrade with the features that 0.2 lacks: releases, project files, snapshots, a bucket, alert channels and Linux bridges.
 
-use super::{cli, restart};
+use super::{cli, level, restart};
 use crate::{
     monitoring::receivers::{self, Receivers},
     routes::{await_output, printed, shoal, write},
@@ -11,6 +11,7 @@ use crate::{
     },
 };
 use anyhow::{Context, Result, ensure};
+use proto::model::cluster::FEATURE_LEVEL;
 use std::{fs, path::Path};
 use tests::cluster::{ANY_DISK, SOON, TestCluster, program, program_before};
 
@@ -58,6 +59,7 @@ fn releases_project_files_snapshots_alerts_and_bridges_survive_an_upgrade() -> R
         let after = observe(&cluster)?;
         ensure!(after == before, "upgrading {node} changed {before:#?} to {after:#?}");
     }
+    cluster.wait_until("the feature level has risen", SOON, || Ok(level(&cluster)? == FEATURE_LEVEL))?;
     for binary in [&current, &released] {
         cli(&cluster, binary, DEPLOY)?;
         let after = observe(&cluster)?;
