@@ -23,6 +23,7 @@ use crate::netlink_watch::{NetlinkChanges, Watch};
 use crate::nft::Nft;
 use crate::nft_loaded::Loaded;
 use crate::overlay::Overlays;
+use crate::port_faults::PortFaults;
 use crate::redirects::RedirectsByTask;
 use crate::relay::OpenRelay;
 use crate::repairs::Journal;
@@ -74,6 +75,7 @@ pub struct Network {
     /// The desired relays of ingress ports.
     pub(crate) ingress_relays: tokio::sync::watch::Receiver<BTreeSet<Relay>>,
     pub(crate) redirects: Mutex<RedirectsByTask>,
+    pub(crate) port_faults: PortFaults,
     /// See [`Network::take_published`].
     pub(crate) published: tokio::sync::watch::Sender<BTreeSet<String>>,
     /// The desired node access setting; `tables` has the one that is loaded.

@@ -135,6 +135,7 @@ impl Network {
             relays: Default::default(),
             ingress_relays: ingress_relays.subscribe(),
             redirects: Mutex::default(),
+            port_faults: Default::default(),
             published: tokio::sync::watch::Sender::new(held),
             spare: Spare::default(),
             ledger: Mutex::new(ledger),

@@ -5,6 +5,7 @@ use std::mem::take;
 use std::net::{IpAddr, SocketAddr};
 
 use futures::future::join_all;
+use proto::error_chain::Chain;
 use tracing::{info, warn};
 use worker_core::network::{
     ConntrackQuery, Flow, Forward, HostPort, Opening, PortChange, PortKey, Protocol, Ruleset, UplinkAddresses,
@@ -16,7 +17,9 @@ use crate::network::{Network, NodeTables};
 use crate::nft_loaded::Loaded;
 use crate::open::load_table;
 use crate::overlay::OverlayFault;
+use crate::port_faults::{PortFaults, PortOperation};
 use crate::relay::{OpenRelay, bind};
+use crate::sysctl::kernel_has_ipv6;
 
 impl Network {
     /// Sets the ports that a task publishes. Open TCP connections continue, and UDP flows follow the change.
@@ -65,6 +68,11 @@ impl Network {
             .collect()
     }
 
+    /// Returns the current failures of redirects and relays.
+    pub fn port_faults(&self) -> &PortFaults {
+        &self.port_faults
+    }
+
     /// Frees the relays' ports for the next [`Network`] of this process.
     pub async fn close_relays(&self) {
         for open in take(&mut *self.relays.lock().await).into_values().flatten() {
@@ -72,7 +80,7 @@ impl Network {
         }
     }
 
-    /// Opens and closes relays as the published ports require. The first new failure is logged, and the next call retries all.
+    /// Opens and closes relays as the published ports require. The first failure is reported, and the next call retries all.
     pub async fn sync_relays(&self) {
         let mut relays = self.relays.lock().await;
         let mut wanted = self.ledger().relays();
@@ -81,12 +89,15 @@ impl Network {
             relays.extract_if(.., |relay, _| !wanted.contains(relay)).filter_map(|(_, open)| open).collect();
         join_all(unwanted.into_iter().map(OpenRelay::close)).await;
         wanted.retain(|relay| relays.get(relay).is_none_or(Option::is_none));
-        if wanted.is_empty() {
+        if wanted.is_empty() || !kernel_has_ipv6() {
+            self.port_faults.set(PortOperation::Relays, None);
             return;
         }
         let mut is_logged = false;
         let bound =
             self.host.run(|| wanted.into_iter().map(|relay| (relay, bind(relay))).collect::<Vec<_>>()).await;
+        let mut fault =
+            bound.as_ref().err().map(|error| format!("cannot open IPv6 relays: {}", Chain(error)));
         for (relay, socket) in
             bound.inspect_err(|error| warn!(%error, "cannot open relays; retrying")).unwrap_or_default()
         {
@@ -96,8 +107,15 @@ impl Network {
                 is_logged = true;
                 warn!(address = %relay.listen, %error, "cannot listen for IPv6 clients of a published port; retrying");
             }
+            if let (Err(error), None) = (&opened, &fault) {
+                fault = Some(format!(
+                    "cannot listen for IPv6 clients on {}/{}: {error}",
+                    relay.listen, relay.protocol
+                ));
+            }
             relays.insert(relay, opened.ok());
         }
+        self.port_faults.set(PortOperation::Relays, fault);
     }
 
     /// Completes the rules from the ledger, and replaces the host's table if they differ from the loaded ones.

@@ -17,6 +17,7 @@ use crate::namespace::Namespace;
 use crate::network::Network;
 use crate::nft::NftError;
 use crate::nft_dump::Dump;
+use crate::port_faults::PortOperation;
 use crate::relay::{OpenRelay, bind};
 use crate::sysctl::kernel_has_ipv6;
 use crate::{conntrack, half_close};
@@ -137,14 +138,20 @@ impl Network {
     /// Reloads the tables that another process has changed.
     pub(crate) async fn repair_redirects(&self) {
         let all = self.redirects().clone();
+        let mut fault = None;
         for (task, redirects) in all {
             let mut redirects = redirects.lock().await;
             let Some(table) = &mut redirects.table else { continue };
             match table.put_back().await {
                 Ok(differences) => self.note_repairs(&differences),
-                Err(error) => warn!(task, error = %Chain(&error), "cannot check or repair port redirects"),
+                Err(error) => {
+                    fault =
+                        Some(format!("cannot repair the port redirects of task {task}: {}", Chain(&error)));
+                    warn!(task, error = %Chain(&error), "cannot check or repair port redirects");
+                }
             }
         }
+        self.port_faults.set(PortOperation::Repair, fault);
     }
 
     pub(crate) fn redirects(&self) -> MutexGuard<'_, RedirectsByTask> {

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 use worker_core::{known::Known, network::redirects::Exposure, own_task::is_own};
-use worker_network::NetworkError;
+use worker_network::{NetworkError, PortOperation};
 
 const DELAY_MIN: Duration = Duration::from_millis(500);
 /// The longest delay while a port has no listener.
@@ -27,6 +27,27 @@ enum RedirectError {
     Network(#[from] NetworkError),
 }
 
+/// A task's entry among the node's port faults. Dropping it clears the entry.
+struct FaultReport<'a> {
+    node: &'a Node,
+    task: &'a Task,
+}
+
+impl FaultReport<'_> {
+    fn set(&self, error: Option<&RedirectError>) {
+        let (service, slot) = (&self.task.spec.name, self.task.slot);
+        let fault =
+            error.map(|error| format!("cannot redirect the ports of {service}.{slot}: {}", Chain(error)));
+        self.node.network.port_faults().set(PortOperation::Redirects(self.task.id.to_string()), fault);
+    }
+}
+
+impl Drop for FaultReport<'_> {
+    fn drop(&mut self) {
+        self.set(None);
+    }
+}
+
 /// Follows a running container's listeners until the handle is dropped.
 pub(super) fn spawn(node: &Arc<Node>, task: &Task) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::spawn(follow(node.clone(), task.clone())))
@@ -35,19 +56,24 @@ pub(super) fn spawn(node: &Arc<Node>, task: &Task) -> AbortOnDropHandle<()> {
 /// Updates the redirects now.
 pub(super) async fn update(node: &Node, task: &Task) {
     if let Some(exposure) = exposure(node, task, &node.networks.snapshot()) {
-        poll(node, task, &exposure).await;
+        // `follow` retries, and reports a failure that persists.
+        let _ = poll(node, task, &exposure).await;
     }
 }
 
 async fn follow(node: Arc<Node>, task: Task) {
     let (mut known, started) = (node.networks.known(), Instant::now());
+    let report = FaultReport { node: &node, task: &task };
     loop {
         let read = || exposure(&node, &task, &node.networks.snapshot());
         let current = read();
-        let delay = match &current {
-            Some(exposure) if poll(&node, &task, exposure).await => {
-                (started.elapsed() * 2).clamp(DELAY_MIN, SERVED_DELAY_MAX)
-            }
+        let polled = match &current {
+            Some(exposure) => Some(poll(&node, &task, exposure).await),
+            None => None,
+        };
+        report.set(polled.as_ref().and_then(|result| result.as_ref().err()));
+        let delay = match polled {
+            Some(Ok(true)) => (started.elapsed() * 2).clamp(DELAY_MIN, SERVED_DELAY_MAX),
             Some(_) => (started.elapsed() / 4).clamp(DELAY_MIN, DELAY_MAX),
             None => Duration::MAX,
         };
@@ -65,7 +91,7 @@ fn exposure(node: &Node, task: &Task, known: &Known) -> Option<Exposure> {
 }
 
 /// Applies the redirects, and returns whether all ports are served.
-async fn poll(node: &Node, task: &Task, exposure: &Exposure) -> bool {
+async fn poll(node: &Node, task: &Task, exposure: &Exposure) -> Result<bool, RedirectError> {
     let applied = async {
         let Some(container) = namespace_of(node, task)? else { return Ok(false) };
         let listeners = Listeners::of(&container).await?;
@@ -74,8 +100,7 @@ async fn poll(node: &Node, task: &Task, exposure: &Exposure) -> bool {
         node.network.redirect_ports(&task.id.to_string(), exposure, &bound).await?;
         Ok(!bound.values().any(Vec::is_empty))
     };
-    applied.await.unwrap_or_else(|error: RedirectError| {
-        warn!(task = %task.id, error = %Chain(&error), "cannot redirect ports to the container's servers; retrying");
-        false
+    applied.await.inspect_err(|error: &RedirectError| {
+        warn!(task = %task.id, error = %Chain(error), "cannot redirect ports to the container's servers; retrying");
     })
 }

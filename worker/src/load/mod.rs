@@ -145,6 +145,7 @@ impl Monitor {
             cpu_percent: recent.sustained.map(|it| it.cpu_percent),
             routes,
             failures: recent.tasks.failures(self.clock.now().elapsed),
+            port_faults: self.node.network.port_faults().report(),
             ..probe_signals(&recent.path_faults)
         }
     }

@@ -72,7 +72,9 @@ impl NetworkChecks {
     }
 
     async fn own_network(&self) -> NetworkFinding {
-        finding(NetworkFinding::default(), self.node.network.inspect().await.map_err(unseen))
+        let mut found = finding(NetworkFinding::default(), self.node.network.inspect().await.map_err(unseen));
+        found.differences.extend(self.node.network.port_faults().report());
+        found
     }
 
     /// Returns `None` while encryption is off.

@@ -112,5 +112,7 @@ fn resources(observed: &Observed, node: &Node) -> Vec<Problem> {
     // With the node's subject, an alert about its disk would hide that it goes down.
     let object = Object { kind: "resources", ..Object::node(node) };
     let command = format!("shoal stats --since 24h --node {}", quote_if_needed(hostname(node)));
-    found.into_iter().map(|(harm, reason)| object.problem(harm, reason, &command)).collect()
+    let port_faults = observed.signals.nodes.get(&node.id).into_iter().flat_map(|it| &it.port_faults);
+    let ports = port_faults.map(|fault| object.problem(Harm::Degraded, fault.clone(), "shoal network check"));
+    found.into_iter().map(|(harm, reason)| object.problem(harm, reason, &command)).chain(ports).collect()
 }

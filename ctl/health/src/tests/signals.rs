@@ -143,3 +143,9 @@ fn a_broken_encrypted_data_path_fails_the_encryption_check_and_names_the_wiregua
     let check = status.health_checks().into_iter().find(|check| check.title == "Encryption").unwrap();
     assert!(check.problems[0].1.contains("UDP port 51820"), "{check:?}");
 }
+
+#[test]
+fn a_failed_redirect_or_relay_is_a_problem_of_its_node() {
+    let found = problems(|it| signals_of(it, 4).port_faults.push("cannot open IPv6 relays".to_owned()));
+    assert_eq!(found, ["host-4: cannot open IPv6 relays"]);
+}

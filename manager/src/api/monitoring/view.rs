@@ -63,6 +63,10 @@ impl View {
             let mut signals = signals.clone();
             signals.routes.retain(|route| self.has_routes_of(&route.service_id));
             signals.failures.retain(|failure| self.service_name(&failure.service_id).is_some());
+            if self.is_limited {
+                // They can name the services and ports of any stack.
+                signals.port_faults.clear();
+            }
             let counts = |peer: &String| is_settled(*node) && peer.parse::<NodeId>().is_ok_and(is_settled);
             signals.unreachable_node_ids.retain(counts);
             signals.path_mtus.retain(|peer, _| counts(peer));
@@ -120,7 +124,8 @@ pub(super) mod tests {
             unreachable_node_ids: peers.iter().map(ToString::to_string).collect(),
             ..Default::default()
         };
-        let reported = signals(&[shop.as_str(), blog.as_str(), ""], &[peer, NodeId::from_bits(99)]);
+        let mut reported = signals(&[shop.as_str(), blog.as_str(), ""], &[peer, NodeId::from_bits(99)]);
+        reported.port_faults.push("cannot redirect the ports of blog_web.1".to_owned());
         let reports = Reports { signals: vec![(node, reported)], silent: Vec::new() };
         let since = view.ready_since(peer).unwrap().0;
         let after = |ms: i64| view.signals(&reports, Timestamp(since + ms)).nodes[&node.to_string()].clone();

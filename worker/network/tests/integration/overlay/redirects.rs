@@ -140,3 +140,21 @@ async fn ports_answer_at_the_ipv6_loopback_while_they_are_published_there() {
     host.network().sync_relays().await;
     assert_eq!(host.network().relay_addresses().await, [].into());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_relay_that_cannot_listen_is_reported_until_it_can() {
+    let harness = TestHarness::new(false).await;
+    let host = &harness.cluster.hosts[0];
+    let other = host.namespace.run(|| TcpListener::bind("[::1]:8080")).await.unwrap().unwrap();
+    host.network().sync_relays().await;
+    let report = host.network().port_faults().report().concat();
+    assert!(report.contains("cannot listen for IPv6 clients on [::1]:8080/tcp"), "{report}");
+    drop(other);
+    // A child process of another test holds a copy of the socket until it calls exec.
+    let recovered = async {
+        while !host.network().port_faults().report().is_empty() {
+            host.network().sync_relays().await;
+        }
+    };
+    tokio::time::timeout(DEADLINE, recovered).await.unwrap();
+}
