@@ -22,10 +22,10 @@ pub fn one_line(text: &str) -> String {
 pub fn task_reason(task: &Task) -> String {
     let status = task.status.clone().unwrap_or_default();
     let waits = match wire_task_reason(&status) {
-        Some(TaskReason::PullingImage) => task.desired() <= DesiredState::Running,
-        Some(TaskReason::WaitingForTask | TaskReason::NotListening) => {
-            task.desired() == DesiredState::Running
+        Some(TaskReason::PullingImage | TaskReason::WaitingForTask) => {
+            task.desired() <= DesiredState::Running
         }
+        Some(TaskReason::NotListening) => task.desired() == DesiredState::Running,
         _ => status.state() == TaskState::Pending && task.desired() <= DesiredState::Running,
     };
     let started = (TaskState::Starting..=TaskState::Running).contains(&status.state());

@@ -271,6 +271,8 @@ taskpending0   web.10      nginx:1.27             Running         Pending 3 minu
             assert_eq!(reason(&task), "");
             task.status.as_mut().unwrap().set_reason(Some(code).into());
             assert_eq!(reason(&task), "reworded");
+            task.set_desired(proto::wire::DesiredState::Ready);
+            assert_eq!(reason(&task), "reworded");
         }
     }
 }

@@ -27,7 +27,7 @@ pub mod job;
 pub mod replicated;
 pub mod restart;
 mod spare_capacity;
-mod start_order;
+pub mod start_order;
 pub mod taints;
 
 use crate::{

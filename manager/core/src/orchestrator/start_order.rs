@@ -7,12 +7,15 @@ use crate::{
     liveness,
     moment::Moment,
     queries::failover::REPORT_WAIT,
-    state::{NewTask, State, derived::tasks::is_lost},
+    state::{
+        NewTask, State,
+        derived::tasks::{holds_node, is_lost},
+    },
 };
 use proto::model::{
     DesiredState, Service, StackCondition, StackDependency, Task, TaskState, Timestamp, stack::stack_of,
 };
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// The longest wait, from the end of the restart delay.
 const DEPENDENCY_WAIT: Duration = Duration::from_secs(120);
@@ -37,17 +40,60 @@ pub(super) fn deadline(task: &Task, moment: Moment) -> Option<Timestamp> {
 /// Returns from when a service's dependencies count as met if no status changes; `None` if one is not met.
 pub(super) fn met_at(state: &State, service: &Service, moment: Moment) -> Option<Timestamp> {
     let mut latest = moment.now;
-    for dependency in dependencies(state, service) {
-        let Some(other) = state.service_named(&dependency.service).filter(|it| !it.spec.mode.is_job()) else {
-            continue;
-        };
-        let mut tasks = state.tasks_of(other.id).filter(|task| task.is_runnable()).peekable();
-        if tasks.peek().is_some() {
-            let up = tasks.filter(|task| meets(task, dependency.condition) && !is_lost(state, task));
-            latest = latest.max(up.map(|task| trusted_at(state, task, moment)).min()?);
-        }
+    for (other, condition) in awaited(state, service) {
+        latest =
+            latest.max(meeting(state, other, condition).map(|task| trusted_at(state, task, moment)).min()?);
     }
     Some(latest)
+}
+
+/// Returns the status message of a prepared task that waits for its dependencies. It is derived for listings, because only
+/// a task's node writes its stored status.
+pub fn waiting_message(state: &State, task: &Task, now: Timestamp) -> Option<String> {
+    let from = task.start_after?;
+    let is_held = task.desired == DesiredState::Ready && task.status.state == TaskState::Ready;
+    if !is_held || !(from..from + DEPENDENCY_WAIT).contains(&now) {
+        return None;
+    }
+    let awaited = awaited(state, state.service(task.service)?);
+    let unmet = awaited.iter().find(|(other, condition)| meeting(state, other, *condition).next().is_none());
+    let is_alone = || {
+        state
+            .tasks_in(task.service, task.slot)
+            .all(|it| it.id == task.id || !holds_node(it) || is_lost(state, it))
+    };
+    let event = match unmet {
+        Some((other, StackCondition::Started)) => format!("{} to start", other.spec.name),
+        Some((other, _)) => format!("{} to be healthy", other.spec.name),
+        None if !awaited.is_empty() && is_alone() => "the current status of its dependencies".to_owned(),
+        None => return None,
+    };
+    Some(format!("waiting for {event} (depends_on, at most {} s)", DEPENDENCY_WAIT.as_secs()))
+}
+
+/// Returns the dependencies that have tasks and are not jobs.
+fn awaited<'a>(state: &'a State, service: &Service) -> Vec<(&'a Service, StackCondition)> {
+    let mut found = Vec::new();
+    for dependency in dependencies(state, service) {
+        if let Some(other) = state.service_named(&dependency.service)
+            && !other.spec.mode.is_job()
+            && state.tasks_of(other.id).any(|task| task.is_runnable())
+        {
+            found.push((&**other, dependency.condition));
+        }
+    }
+    found
+}
+
+/// Returns a service's reachable tasks that meet a condition.
+fn meeting<'a>(
+    state: &'a State,
+    service: &Service,
+    condition: StackCondition,
+) -> impl Iterator<Item = &'a Arc<Task>> {
+    state
+        .tasks_of(service.id)
+        .filter(move |task| task.is_runnable() && meets(task, condition) && !is_lost(state, task))
 }
 
 /// Returns a service's dependencies. A step does not run again, so its own dependencies take its place.

@@ -75,3 +75,16 @@ fn a_new_leader_does_not_trust_the_status_that_a_dependency_had_before_the_boot(
     assert_eq!(state_after(&mut harness, 29, app), TaskState::Ready);
     assert_eq!(state_after(&mut harness, 2, app), TaskState::Running);
 }
+
+#[test]
+fn a_task_names_its_dependency_while_it_waits() {
+    let (mut harness, _, [db, app]) = shop(service("app"));
+    [db, app].into_iter().for_each(|id| harness.fail_one(id));
+    let mut messages_after = |seconds| {
+        harness.run_for(Duration::from_secs(seconds));
+        [db, app].map(|id| super::waiting_message(&harness.state, &harness.live(id)[0], harness.now))
+    };
+    let expected = "waiting for db to be healthy (depends_on, at most 120 s)";
+    assert_eq!(messages_after(29), [None, Some(expected.to_owned())]);
+    assert_eq!(messages_after(2), [None, None]);
+}

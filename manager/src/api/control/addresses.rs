@@ -1,8 +1,10 @@
 //! Networks by their names, and addresses in words: what people write and read, between the ids and
 //! numbers that the managers keep.
 
+use crate::clock::Clock;
 use manager_core::{
     networks::ports,
+    orchestrator::start_order,
     queries::{
         failover::is_lost_replica,
         find::{self, FindError},
@@ -79,6 +81,12 @@ pub(super) fn brief_task_view(state: &State, task: &Task) -> wire::Task {
     // Clients take a task whose desired and observed states are both `running` for one that serves.
     if is_lost_replica(state, task) {
         view.set_desired(wire::DesiredState::Shutdown);
+    }
+    if let Some(message) = start_order::waiting_message(state, task, Clock::wall())
+        && let Some(status) = &mut view.status
+    {
+        status.message = message;
+        status.set_reason(wire::TaskReason::WaitingForTask);
     }
     view
 }
