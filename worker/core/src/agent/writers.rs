@@ -12,8 +12,14 @@
 
 use super::task_machine::TaskMachine;
 use crate::volumes::{contested, writes};
-use proto::model::{MountKind, Task, TaskId};
+use proto::model::{Confinement, MountKind, Task, TaskId, confinement::DeviceKind};
 use std::collections::BTreeMap;
+
+/// Prefixes of paths below `/dev/` that are never storage. A spec lacks a device's type, so any other path may be a disk.
+const NON_STORAGE_DEVICES: [&str; 14] = [
+    "dri", "dvb", "fuse", "gpio", "hidraw", "i2c", "kfd", "kvm", "net/", "nvidia", "serial/", "snd", "tty",
+    "video",
+];
 
 /// Whom a task has to wait for that would be started now, for people; `None` if for nobody.
 pub(super) fn awaited(tasks: &BTreeMap<TaskId, TaskMachine>, id: TaskId) -> Option<String> {
@@ -34,16 +40,27 @@ pub(super) fn unconfirmed(held: &TaskMachine, is_synced: bool) -> Option<String>
 }
 
 /// Whether a restart without a manager could add a second writer of the task's data. A volume may have been restored
-/// elsewhere, and a host path may be on shared storage that a replacement uses.
+/// elsewhere, and a host path or block device may be on shared storage that a replacement uses.
 pub(super) fn may_write_twice(task: &Task) -> bool {
     let mut writable = task.spec.task.container.mounts.iter().filter(|mount| !mount.read_only);
     writes(task)
+        || may_write_block_device(&task.spec.task.container.confinement)
         || writable.any(|mount| match &mount.kind {
             MountKind::Bind { .. } => true,
             MountKind::Volume { name: Some(_), .. } => !task.required_volumes.is_empty(),
             MountKind::Volume { name: None, options } => options.is_elsewhere(),
             MountKind::Tmpfs { .. } => false,
         })
+}
+
+fn may_write_block_device(confinement: &Confinement) -> bool {
+    let may_be_disk = |path: &str| {
+        let name = path.strip_prefix("/dev/").filter(|name| !name.contains(".."));
+        name.is_none_or(|name| !NON_STORAGE_DEVICES.iter().any(|prefix| name.starts_with(*prefix)))
+    };
+    confinement.privileged
+        || confinement.devices.iter().any(|device| device.access.write && may_be_disk(&device.host))
+        || confinement.device_rules.iter().any(|rule| rule.access.write && rule.kind != DeviceKind::Character)
 }
 
 /// The tasks that can perhaps be started now, as one of those touched has ended.

@@ -107,6 +107,25 @@ fn jobs_writers_and_exits_outside_the_condition_are_not_restarted() {
 }
 
 #[test]
+fn a_task_that_may_write_to_a_block_device_is_not_restarted() {
+    let device = |text: &str| web(|spec| spec.task.container.confinement.devices.push(text.parse().unwrap()));
+    let rule =
+        |text: &str| web(|spec| spec.task.container.confinement.device_rules.push(text.parse().unwrap()));
+    for (case, task, restarts) in [
+        ("disk", device("/dev/sdb"), false),
+        ("logical volume", device("/dev/san/rows"), false),
+        ("read-only disk", device("/dev/sdb:r"), true),
+        ("serial port", device("/dev/ttyUSB0"), true),
+        ("block rule", rule("b 8:* rw"), false),
+        ("read-only rule", rule("b 8:* r"), true),
+        ("character rule", rule("c 188:* rw"), true),
+        ("privileged", web(|spec| spec.task.container.confinement.privileged = true), false),
+    ] {
+        assert_eq!(next_restart(&mut after_exit(task, 1)).is_some(), restarts, "{case}");
+    }
+}
+
+#[test]
 fn an_acknowledged_exit_is_left_to_the_managers() {
     let mut agent = connected(web(|_| {}));
     agent.handle(step(1, exited(1)), at(1000));
