@@ -62,6 +62,7 @@ pub mod project_files;
 pub mod rebalance;
 pub mod registry_login;
 pub mod resources;
+pub mod restart_backoff;
 pub mod revision;
 pub mod rollout;
 pub mod root_rotation;

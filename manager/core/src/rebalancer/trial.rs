@@ -21,6 +21,7 @@ use crate::{
 };
 use proto::model::{
     DesiredState, IdSource, Moved, NodeId, RolloutOrder, Service, ServiceId, TaskId, TaskState, Timestamp,
+    restart_backoff::STABLE_RUN,
 };
 
 /// What moves are tried out on: those that were found before are under way.
@@ -146,6 +147,6 @@ fn has_failed_on(state: &State, service: &Service, node: NodeId) -> bool {
         task.node == Some(node)
             && task.task_version == service.task_version
             && matches!(task.status.state, TaskState::Failed | TaskState::Rejected)
-            && restart::ran_for(task).is_none_or(|time| time < restart::RAN_WELL)
+            && restart::ran_for(task).is_none_or(|time| time < STABLE_RUN)
     })
 }

@@ -4,7 +4,7 @@
 //! apply, but the node counts only its own attempts.
 
 use super::task_machine::TaskMachine;
-use proto::model::{RestartCondition, RestartPolicy, Task, TaskState, service::RESTART_DELAY_MAX};
+use proto::model::{RestartCondition, RestartPolicy, Task, TaskState, restart_backoff};
 use std::time::Duration;
 
 /// The managers count as unreachable after this long without a session or an acknowledgement. It outlasts an election.
@@ -14,10 +14,6 @@ pub(super) const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// After a longer downtime, a node restarts nothing by itself: the managers have released its tasks' addresses, and their
 /// services may be gone.
 pub(super) const DOWNTIME_MAX: Duration = Duration::from_secs(24 * 3600);
-/// A run of this length resets the backoff, unless the policy's window is longer.
-const STABLE_RUN: Duration = Duration::from_secs(10);
-/// The base of the backoff if the policy's delay is shorter.
-const DELAY_MIN: Duration = Duration::from_millis(100);
 
 /// The restarts of one task since the agent started. Times are monotonic.
 #[derive(Debug, Clone, Default)]
@@ -44,11 +40,10 @@ impl Attempts {
             }
             self.counted.push(now);
         }
-        let streak = if has_failed && ran < policy.window.max(STABLE_RUN) { self.streak } else { 0 };
-        (self.total, self.streak) = (self.total.saturating_add(1), streak.saturating_add(has_failed.into()));
-        let delay =
-            proto::backoff::delay(policy.delay.max(DELAY_MIN), policy.delay.max(RESTART_DELAY_MAX), streak);
-        Some(now.saturating_add(delay))
+        let (delay, streak) = restart_backoff::next(policy, self.streak, has_failed, ran);
+        (self.total, self.streak) = (self.total.saturating_add(1), streak);
+        // No round trip to a manager slows down a task that keeps completing at once.
+        Some(now.saturating_add(delay.max(restart_backoff::DELAY_MIN)))
     }
 }
 

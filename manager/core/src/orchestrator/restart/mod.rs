@@ -11,7 +11,6 @@
 mod policy;
 
 pub(crate) use policy::ran_for;
-pub use policy::{RAN_WELL, delay_after};
 pub(super) use policy::{Verdict, judge};
 
 use super::{failover, global, must_leave, order_in, replace, start_order};
@@ -31,7 +30,7 @@ use crate::{
 };
 use proto::model::{
     DesiredState, GivenUp, IdSource, RestartHistory, RolloutOrder, RolloutState, Service, SlotKey, Task,
-    TaskState, Timestamp,
+    TaskState, Timestamp, restart_backoff::delay_after,
 };
 
 /// Replaces the tasks that ended or were lost.

@@ -1,22 +1,12 @@
 //! Restart policy: whether and when a task that ended is replaced.
 //!
-//! The first replacement starts after the policy's delay. Each further failure in a row doubles it,
-//! up to [`RESTART_DELAY_MAX`], or the delay itself where that is longer. The row ends with a task that
-//! ended without failure, or that ran for [`RAN_WELL`] or the policy's window, whichever is longer. Both ends of that
-//! time are by the clock of the task's node. A task that never got so far as to run, healthy where that is asked, did not
-//! run well, however long it took.
+//! [`restart_backoff`] has the delays. A run is measured by the clock of the task's node, and has length zero if the task never
+//! reached `Running`.
 
 use proto::model::{
-    RestartCondition, RestartHistory, RestartPolicy, Task, TaskState, Timestamp, service::RESTART_DELAY_MAX,
+    RestartCondition, RestartHistory, RestartPolicy, Task, TaskState, Timestamp, restart_backoff,
 };
 use std::time::Duration;
-
-/// A task that lasted so long did not fail because of how it starts.
-pub const RAN_WELL: Duration = Duration::from_secs(10);
-
-/// From the second failure in a row on there is a delay even if none was asked for, or a task that
-/// can't start would keep its node busy with nothing else.
-const DELAY_MIN: Duration = Duration::from_millis(100);
 
 /// What the policy says of a task that ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,34 +54,18 @@ pub(in crate::orchestrator) fn judge(
     if max > 0 {
         attempts.push(now);
     }
-    let streak = if failed && !ran_well(policy, task) { history.streak } else { 0 };
-    Verdict::Restart {
-        at: now + delay_after(policy.delay, streak),
-        history: RestartHistory {
-            streak: if failed { streak.saturating_add(1) } else { 0 },
-            attempts,
-            given_up: None,
-        },
-    }
+    let (delay, streak) =
+        restart_backoff::next(policy, history.streak, failed, ran_for(task).unwrap_or_default());
+    Verdict::Restart { at: now + delay, history: RestartHistory { streak, attempts, given_up: None } }
 }
 
 fn give_up(reason: &str) -> Verdict {
     Verdict::GiveUp { reason: reason.to_owned() }
 }
 
-fn ran_well(policy: &RestartPolicy, task: &Task) -> bool {
-    ran_for(task).is_some_and(|ran| ran >= policy.window.max(RAN_WELL))
-}
-
 /// How long a task ran that has ended; `None` if it never did.
 pub(crate) fn ran_for(task: &Task) -> Option<Duration> {
     task.status.running_at.map(|from| task.status.at.since(from))
-}
-
-/// The wait before a replacement starts, after so many failures in a row before the present one.
-pub fn delay_after(delay: Duration, failures: u32) -> Duration {
-    let base = if failures == 0 { delay } else { delay.max(DELAY_MIN) };
-    proto::backoff::delay(base, delay.max(RESTART_DELAY_MAX), failures)
 }
 
 #[cfg(test)]
@@ -128,29 +102,17 @@ mod tests {
     }
 
     #[test]
-    fn the_delay_doubles_with_each_failure_in_a_row_up_to_a_bound() {
-        let seconds = |failures| delay_after(Duration::from_secs(5), failures).as_secs();
-        assert_eq!([0, 1, 2, 3, 6, 7, 100].map(seconds), [5, 10, 20, 40, 300, 300, 300]);
-    }
-
-    #[test]
-    fn a_delay_beyond_the_bound_is_kept() {
-        assert_eq!(delay_after(Duration::from_secs(3600), 4), Duration::from_secs(3600));
-    }
-
-    #[test]
-    fn without_a_delay_only_the_first_restart_is_immediate() {
-        let millis = |failures| delay_after(Duration::ZERO, failures).as_millis();
-        assert_eq!([0, 1, 2].map(millis), [0, 200, 400]);
-    }
-
-    #[test]
     fn a_quick_failure_lengthens_the_row_and_a_late_one_begins_a_new_one() {
         let history = RestartHistory { streak: 3, ..RestartHistory::default() };
         let quick =
             restarted(judge(&policy(), &history, &ended(TaskState::Failed, Duration::from_secs(1)), NOW));
         assert_eq!((quick.0.as_secs(), quick.1.streak), (40, 4));
-        let late = restarted(judge(&policy(), &history, &ended(TaskState::Failed, RAN_WELL), NOW));
+        let late = restarted(judge(
+            &policy(),
+            &history,
+            &ended(TaskState::Failed, restart_backoff::STABLE_RUN),
+            NOW,
+        ));
         assert_eq!((late.0.as_secs(), late.1.streak), (5, 1));
     }
 
