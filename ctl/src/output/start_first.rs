@@ -2,10 +2,7 @@
 
 use docker_core::words;
 use proto::{
-    model::{
-        Mount, MountKind, Template, TemplateField,
-        mount_options::{ANYWHERE_LABEL, SHARED_LABEL},
-    },
+    model::{Mount, MountKind, Template, TemplateField, mount_options::SHARED_LABEL},
     wire::{self, Service, ServiceSpec, published_port::Mode, rollout_config::Order},
 };
 
@@ -19,9 +16,11 @@ pub fn notice(service: &Service) -> Option<String> {
 
 fn volume_cause(spec: &ServiceSpec) -> Option<String> {
     let volume = spec.task.as_ref()?.container.as_ref()?.mounts.iter().find_map(exclusive_volume)?;
+    let exception =
+        if spec.min_available.is_some() { ", unless --min-available covers all replicas" } else { "" };
     Some(format!(
-        "a task that writes to volume {volume} is replaced stop-first instead of start-first: if two tasks can write \
-         to it at once, give the volume the label {SHARED_LABEL}=true"
+        "a task that writes to volume {volume} is replaced stop-first instead of start-first{exception}: if two tasks \
+         can write to it at once, give the volume the label {SHARED_LABEL}=true"
     ))
 }
 
@@ -29,8 +28,7 @@ fn volume_cause(spec: &ServiceSpec) -> Option<String> {
 fn exclusive_volume(mount: &wire::Mount) -> Option<String> {
     let mount = Mount::try_from(mount.clone()).ok()?;
     let MountKind::Volume { options, .. } = &mount.kind else { return None };
-    let name =
-        mount.exclusive_volume().filter(|_| !options.is_elsewhere() && !options.says(ANYWHERE_LABEL))?;
+    let name = mount.exclusive_volume().filter(|_| !options.is_elsewhere())?;
     let template: Template = name.parse().ok()?;
     let of_task = |task: &str| {
         template.fill(|field| match field {
@@ -77,6 +75,7 @@ mod tests {
     fn only_a_volume_with_a_single_writer_prevents_start_first() {
         let volume = |options: &str| exclusive_volume(&mount::parse(&format!("dst=/a,{options}")).unwrap());
         assert_eq!(volume("src=data").as_deref(), Some("data"));
+        assert_eq!(volume("src=data,volume-label=shoal.anywhere").as_deref(), Some("data"));
         for options in ["src=data,ro", "src=data,volume-label=shoal.shared", "src=data-{{.Task.ID}}"] {
             assert_eq!(volume(options), None, "{options}");
         }

@@ -29,6 +29,7 @@ pub mod restart;
 mod spare_capacity;
 pub mod start_order;
 pub mod taints;
+mod unbound_volumes;
 
 use crate::{
     queries::{placement, slots::SlotTasks, taints::expels},
@@ -108,6 +109,7 @@ pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: R
     };
     let falls_back = order == RolloutOrder::StartFirst
         && (is_written()
+            || unbound_volumes::blocks_replacement(state, service.id, slot, spec)
             || host_ports::blocks_replacement(state, service.id, slot, spec)
             || spare_capacity::is_at_replica_limit(state, service, slot)
             || spare_capacity::is_lacking(state, service, slot));

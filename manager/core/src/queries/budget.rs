@@ -77,10 +77,15 @@ pub(crate) enum Stuck<'a> {
     Volume(&'a str),
 }
 
+/// Returns whether a service's budget requires all of its replicas to be available.
+pub(crate) fn covers_all_replicas(spec: &ServiceSpec) -> bool {
+    let (Some(min), Some(replicas)) = (spec.min_available, spec.replicas_min()) else { return false };
+    replicas > 0 && min.of(replicas as usize) >= replicas as usize
+}
+
 /// Whether the budget of a service leaves nothing to take down where tasks are stopped first.
 pub(crate) fn stuck(spec: &ServiceSpec) -> Option<Stuck<'_>> {
-    let (min, replicas) = (spec.min_available?, spec.replicas_min()?);
-    if replicas == 0 || min.of(replicas as usize) < replicas as usize {
+    if !covers_all_replicas(spec) {
         return None;
     }
     let stops_first = |config: &&RolloutConfig| config.order == RolloutOrder::StopFirst;
