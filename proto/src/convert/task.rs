@@ -40,6 +40,7 @@ pub fn task_in_brief(task: &Task) -> wire::Task {
         ports: Vec::new(),
         generic: generic_resource::to_wire(&task.generic),
         job_iteration: 0,
+        health_grace: task.health_grace,
         moved: task.moved.as_deref().map(wire::Moved::from),
         required_volumes: task.required_volumes.to_vec(),
         registry_login: None,
@@ -132,6 +133,7 @@ impl TryFrom<wire::Task> for Task {
             required_volumes: wire.required_volumes.into(),
             moved: wire.moved.map(|moved| moved.try_into().map(Box::new)).transpose()?,
             preflight: false,
+            health_grace: wire.health_grace,
         };
         Ok(Task {
             id: well_formed("id", wire.id.parse())?,

@@ -74,6 +74,9 @@ pub struct TaskExtras {
     /// Whether it only checks that its slot's replacement could start. Such a task never runs, and is not marked in the API.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub preflight: bool,
+    /// Whether its health check cannot fail it before the first success. Set at its assignment, from feature level 14.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub health_grace: bool,
     /// The volumes that earlier tasks have used on its node. If one has vanished, the node rejects the task.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub required_volumes: SparseBox<Vec<String>>,
@@ -91,6 +94,7 @@ impl Empty for TaskExtras {
         generic: SparseBox::none(),
         moved: None,
         preflight: false,
+        health_grace: false,
         required_volumes: SparseBox::none(),
     };
 }

@@ -47,6 +47,7 @@ pub fn task() -> impl Strategy<Value = Task> {
                 generic: generic.into(),
                 moved,
                 preflight: false,
+                health_grace: false,
                 required_volumes: Default::default(),
             }
             .into(),

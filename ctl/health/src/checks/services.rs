@@ -83,7 +83,20 @@ fn convergence(observed: &Observed, service: &Service, own: &[&Task], now_ms: i6
         _ if running == 0 && service.job.is_none() => Harm::Outage,
         _ => Harm::Degraded,
     };
+    if own.iter().copied().any(is_in_health_grace) {
+        let reason = format!("{reason}; a task that has not been healthy yet is left running");
+        return Some(Object::service(service).problem(harm, reason, &format!("shoal service logs {name}")));
+    }
     Some(Object::service(service).problem(harm, reason, &format!("shoal service ps --no-trunc {name}")))
+}
+
+/// Returns whether a task is failing its probes, and will not be replaced for it.
+fn is_in_health_grace(task: &Task) -> bool {
+    let health = task.status.as_ref().and_then(|status| status.health.as_ref());
+    task.health_grace
+        && task.desired() == DesiredState::Running
+        && task_state(task) == TaskState::Starting
+        && health.is_some_and(|health| !health.ready)
 }
 
 /// Returns why a wanted task is not running: its own reason, or else the last error in a slot without a running task.

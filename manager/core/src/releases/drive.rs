@@ -2,7 +2,8 @@
 
 use super::{
     batch::{self, Batch},
-    order, rollback,
+    order,
+    rollback::rollback_except,
     verdict::{self, Verdict},
 };
 use crate::{
@@ -10,13 +11,15 @@ use crate::{
     decision::unchanged,
     moment::Moment,
     requests::stack::{Applied, NewIds},
+    stacks,
     state::{
         Change, Expect, ObjectId, State, Transaction,
+        derived::health_grace::has_starting_writer,
         records::releases::{Failure, Origin, Outcome, Phase, Progress, Release},
     },
 };
 use proto::model::{IdSource, Name, Stack, Timestamp};
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 /// How long tasks must stay ready if no rollout monitors them, unless `monitor` is shorter. One that cannot start exits sooner.
 const STABLE: Duration = Duration::from_secs(1);
@@ -152,11 +155,20 @@ impl Driver<'_> {
         if release.options.rollback_on_failure {
             let origin =
                 Origin { message: format!("release {} failed", release.number), ..release.origin.clone() };
-            let started =
-                rollback(state, stack, None, origin, ids, moment.now).map_err(|error| error.to_string());
+            let kept: BTreeSet<Name> = stacks::services_of(state, stack)
+                .filter(|it| !verdict::runs_once(&release.spec, &it.spec) && has_starting_writer(state, it))
+                .map(|it| it.spec.name.clone())
+                .collect();
+            let started = rollback_except(state, stack, None, &kept, origin, ids, moment.now)
+                .map_err(|error| error.to_string());
             match started.and_then(|started| self.authorize(&started.whole).map(|()| started)) {
                 Ok(started) => {
                     failure.rolled_back_by = started.release;
+                    for writer in &kept {
+                        failure.reason += &format!(
+                            "; the rollback skips {writer}, which may be importing or recovering data"
+                        );
+                    }
                     transaction.expect.extend(started.transaction.expect);
                     transaction.changes.extend(started.transaction.changes);
                 }

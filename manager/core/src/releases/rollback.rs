@@ -52,13 +52,26 @@ pub fn rollback(
     ids: &mut dyn IdSource,
     now: Timestamp,
 ) -> Result<Started, RollbackError> {
+    rollback_except(state, stack, to, &BTreeSet::new(), origin, ids, now)
+}
+
+/// Like [`rollback`], but neither changes nor removes the services in `kept`.
+pub(super) fn rollback_except(
+    state: &State,
+    stack: &Stack,
+    to: Option<u64>,
+    kept: &BTreeSet<Name>,
+    origin: Origin,
+    ids: &mut dyn IdSource,
+    now: Timestamp,
+) -> Result<Started, RollbackError> {
     let target = target(state, stack, to)?;
     let ids = NewIds::draw(&target.spec, ids);
     let spec = with_current_ids(state, target, &ids);
     let run_once = spec.services.iter().filter(|one| verdict::runs_once(&spec, &one.spec));
     let selection = Selection {
-        skipped: run_once.map(|one| one.spec.name.clone()).collect(),
-        removed: added_since(state, stack, target),
+        skipped: run_once.map(|one| one.spec.name.clone()).chain(kept.iter().cloned()).collect(),
+        removed: &added_since(state, stack, target) - kept,
         ignores_dependencies: true,
         ..Selection::default()
     };

@@ -116,7 +116,7 @@ pub struct Applied {
 /// The part of a stack's spec to apply.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Selection {
-    /// The services of the spec that stay as they are.
+    /// The services that stay as they are.
     pub skipped: BTreeSet<Name>,
     /// The services whose tasks are replaced even if their spec is unchanged.
     pub reruns: BTreeSet<Name>,
@@ -215,7 +215,7 @@ pub(crate) fn apply_selected(
         }
         leaving_payloads = work.leaving_payloads(stack, &spec, selection.prune);
     }
-    work.follow(&spec, &renewed);
+    work.follow(&spec, &renewed, &selection.skipped);
     work.check_claims(state, &spec);
     waiting.retain(|id| !gone.contains(id));
     let as_applied = |one: StackService| match selection.skipped.contains(&one.spec.name) {

@@ -108,12 +108,12 @@ impl Work {
     }
 
     /// Brings new contents to the services that use them and are not named by the spec, as `secret update` would.
-    pub(super) fn follow(&mut self, spec: &StackSpec, renewed: &Renewed) {
+    pub(super) fn follow(&mut self, spec: &StackSpec, renewed: &Renewed, skipped: &BTreeSet<Name>) {
         let is_named = |service: &Service| spec.services.iter().any(|one| one.spec.name == service.spec.name);
         let uses = |service: &Service| renewed.keys().any(|&payload| payloads::uses(&service.spec, payload));
         let is_other = |service: &&Arc<Service>| !service.removing && !is_named(service) && uses(service);
         let others: Vec<Arc<Service>> = self.scratch.services().filter(is_other).cloned().collect();
-        for service in others {
+        for service in others.into_iter().filter(|service| !skipped.contains(&service.spec.name)) {
             let name = &service.spec.name;
             let part = follow(&service, renewed, self.now);
             if self.take(Ok::<_, Problems>(part), &ErrorObject::new("service", name)) {

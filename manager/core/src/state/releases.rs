@@ -5,7 +5,7 @@ use super::{
     apply::put,
     records::releases::{History, Progress, Release},
 };
-use proto::model::{Payload, Stack, StackId, cluster::RELEASES_LEVEL, stack::stack_of};
+use proto::model::{Payload, ServiceSpec, Stack, StackId, cluster::RELEASES_LEVEL, stack::stack_of};
 use std::sync::Arc;
 
 impl State {
@@ -22,6 +22,13 @@ impl State {
     /// Returns a stack's newest release.
     pub fn latest_release(&self, stack: StackId) -> Option<&Release> {
         self.releases(stack).last().map(Arc::as_ref)
+    }
+
+    /// Returns the stack that deployed a service. `docker stack deploy` only sets labels, so its services have none.
+    pub(crate) fn stack_with(&self, service: &ServiceSpec) -> Option<&Stack> {
+        let name = stack_of(&service.labels)?;
+        let stack: &Stack = self.stacks().find(|stack| stack.spec.name.as_str() == name)?.as_ref();
+        stack.spec.services.iter().any(|one| one.spec.name == service.name).then_some(stack)
     }
 
     pub(crate) fn history(&self, stack: StackId) -> Option<&History> {

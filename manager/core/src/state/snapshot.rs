@@ -101,6 +101,8 @@ struct BareTask {
     moved: Option<Box<Moved>>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     preflight: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    health_grace: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     required_volumes: SparseBox<Vec<String>>,
 }
@@ -276,6 +278,7 @@ impl BareTask {
             generic,
             moved,
             preflight,
+            health_grace,
             required_volumes,
         } = &**unusual;
         Self {
@@ -295,6 +298,7 @@ impl BareTask {
             generic: generic.clone(),
             moved: moved.clone(),
             preflight: *preflight,
+            health_grace: *health_grace,
             required_volumes: required_volumes.clone(),
         }
     }
@@ -317,6 +321,7 @@ impl BareTask {
             generic,
             moved,
             preflight,
+            health_grace,
             required_volumes,
         } = self;
         Task {
@@ -338,6 +343,7 @@ impl BareTask {
                 generic,
                 moved,
                 preflight,
+                health_grace,
                 required_volumes,
             }
             .into(),

@@ -1,7 +1,7 @@
 //! Agents that do at once what they are told, except for images that can't run.
 
 use crate::state::{Change, State, Transaction};
-use proto::model::{DesiredState, NodeId, Task, TaskReason, TaskState, TaskStatus, Timestamp};
+use proto::model::{DesiredState, HealthStatus, NodeId, Task, TaskReason, TaskState, TaskStatus, Timestamp};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The image of a container that fails as soon as it is started; with a name before it, as digests have one, others begin so too.
@@ -13,6 +13,9 @@ pub const MISSING_ON_FIRST_IMAGE: &str = "missing-on-first";
 
 /// The image of a container that fails as soon as it is started on the first node, and runs on others.
 pub const BROKEN_ON_FIRST_IMAGE: &str = "broken-on-first";
+
+/// The image of a container that starts, and never passes its health check.
+pub const SLOW_IMAGE: &str = "slow-start";
 
 /// What the agents report next; nothing if all has been done. Nodes that are offline say nothing.
 pub(super) fn report(state: &State, offline: &BTreeSet<NodeId>, now: Timestamp) -> Transaction {
@@ -35,8 +38,16 @@ pub(super) fn report_of<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>, now: Tim
             (state == TaskState::Rejected && is_missing_digest(image)).then_some(TaskReason::PullFailed);
         // Not a real node's wording, so that no rule can depend on it.
         let error = reason.map(|_| format!("no registry has `{image}`").into());
-        let status =
-            TaskStatus { state, error, reason, connections_version: carried_out, ..TaskStatus::new(now) };
+        let health = (state == TaskState::Starting)
+            .then(|| Box::new(HealthStatus { serial: 1, ready: false, message: String::new() }));
+        let status = TaskStatus {
+            state,
+            error,
+            reason,
+            health,
+            connections_version: carried_out,
+            ..TaskStatus::new(now)
+        };
         Some(Change::ReportStatus { task: task.id, status })
     });
     Transaction::of(changes.collect())
@@ -64,6 +75,7 @@ fn next_state(task: &Task) -> Option<TaskState> {
         DesiredState::Ready => TaskState::Ready,
         DesiredState::Running if is_broken() => TaskState::Failed,
         DesiredState::Running if image == BROKEN_ON_FIRST_IMAGE && is_first => TaskState::Failed,
+        DesiredState::Running if image == SLOW_IMAGE => TaskState::Starting,
         DesiredState::Running => TaskState::Running,
     };
     (next > observed).then_some(next)

@@ -8,7 +8,7 @@ pub mod oracle;
 mod stack;
 mod stages;
 
-pub use agents::{BROKEN_IMAGE, BROKEN_ON_FIRST_IMAGE, MISSING_IMAGE, MISSING_ON_FIRST_IMAGE};
+pub use agents::{BROKEN_IMAGE, BROKEN_ON_FIRST_IMAGE, MISSING_IMAGE, MISSING_ON_FIRST_IMAGE, SLOW_IMAGE};
 pub use build::{NodeBuilder, ServiceBuilder, cluster, node, route, service, task};
 pub use harness::TestHarness;
 pub use networks::{macvlan_in, network, network_in, network_spec};

@@ -4,8 +4,10 @@
 //! stop-first update of one replica has no old task left to compare with. The counts are not replicated. A new leader starts from
 //! zero, and takes the old tasks to have had no errors if none of them is left.
 
-use super::{revisions, view::View, watched_image::failure_action};
-use crate::state::{Change, Expect, ObjectId, State, Transaction};
+use super::{judge::WRITER_KEPT, revisions, view::View, watched_image::failure_action};
+use crate::state::{
+    Change, Expect, ObjectId, State, Transaction, derived::health_grace::has_starting_writer,
+};
 use proto::model::{
     FailureAction, Rollout, RolloutConfig, RolloutState, Service, ServiceId, SlotProgress, Timestamp,
     cluster::RELEASES_LEVEL, rollout::MAX_ERROR_RISE,
@@ -100,7 +102,7 @@ impl ErrorRates {
         for (&id, versions) in self.0.iter_mut().filter(|(_, versions)| versions.judged.is_some()) {
             let Some(service) = state.service(id) else { continue };
             versions.follow(service);
-            let change = match versions.cause(service).and_then(|cause| fail(service, &cause, now)) {
+            let change = match versions.cause(service).and_then(|cause| fail(state, service, &cause, now)) {
                 Some(failed) => Some(Change::PutService(Box::new(failed))),
                 None => versions.change_of_wait(state, service, now),
             };
@@ -232,16 +234,18 @@ fn has_risen(new: Responses, old: Responses, max_rise: u8) -> bool {
 }
 
 /// Returns the service after its failure action; `None` if that is to continue.
-fn fail(service: &Service, cause: &str, now: Timestamp) -> Option<Service> {
-    match failure_action(service, &service.spec.update) {
-        FailureAction::Continue => None,
+fn fail(state: &State, service: &Service, cause: &str, now: Timestamp) -> Option<Service> {
+    let message = match failure_action(service, &service.spec.update) {
+        FailureAction::Continue => return None,
+        FailureAction::Rollback if has_starting_writer(state, service) => {
+            format!("update paused due to {cause}; {WRITER_KEPT}")
+        }
         FailureAction::Rollback => {
-            revisions::roll_back(service, now, format!("update rolled back due to {cause}"), None)
+            return revisions::roll_back(service, now, format!("update rolled back due to {cause}"), None);
         }
-        FailureAction::Pause => {
-            let (state, message) = (RolloutState::Paused, format!("update paused due to {cause}"));
-            let paused = Rollout { state, ended_at: Some(now), message, ..service.rollout.clone()? };
-            Some(Service { rollout: Some(paused), ..service.clone() })
-        }
-    }
+        FailureAction::Pause => format!("update paused due to {cause}"),
+    };
+    let paused =
+        Rollout { state: RolloutState::Paused, ended_at: Some(now), message, ..service.rollout.clone()? };
+    Some(Service { rollout: Some(paused), ..service.clone() })
 }

@@ -3,12 +3,19 @@
 use super::{revisions, view::View, watched_image::failure_action};
 use crate::{
     queries::features::stores_reasons,
-    state::{Change, State, derived::tasks::is_live},
+    state::{
+        Change, State,
+        derived::{health_grace::has_starting_writer, tasks::is_live},
+    },
 };
 use proto::{
     legacy_errors,
     model::{FailureAction, Rollout, RolloutReason, RolloutState, TaskReason, Timestamp},
 };
+
+/// The reason why an update pauses although its failure action is a rollback.
+pub(super) const WRITER_KEPT: &str =
+    "it was not rolled back, because a new task may be importing or recovering data";
 
 /// The failure action, if it is due.
 pub(super) fn judge(state: &State, view: &View<'_>, now: Timestamp) -> Option<Change> {
@@ -41,6 +48,9 @@ pub(super) fn judge(state: &State, view: &View<'_>, now: Timestamp) -> Option<Ch
     let what = if rollout.state == RolloutState::RollingBack { "rollback" } else { "update" };
     match action {
         FailureAction::Continue if !is_stuck => None,
+        FailureAction::Rollback if goes_back && has_starting_writer(state, service) => {
+            Some(pause(format!("update paused due to {cause}; {WRITER_KEPT}")))
+        }
         FailureAction::Rollback if goes_back => {
             let restored =
                 revisions::roll_back(service, now, format!("update rolled back due to {cause}"), reason);

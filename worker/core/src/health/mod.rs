@@ -9,7 +9,7 @@
 //!
 //! Until a probe has succeeded it is made more often, so that nobody waits for the rest of an interval;
 //! but a failure counts at most once in an interval, and none in the start period, so a container has
-//! the time that docker would give it.
+//! the time that docker would give it. With the [grace](Health::with_grace), the health check waits for its first success without limit.
 
 mod image;
 mod plan;
@@ -53,6 +53,7 @@ pub struct Health {
     /// Since when failures can count.
     since: Duration,
     finding: Finding,
+    has_grace: bool,
 }
 
 /// How one probe stands.
@@ -76,6 +77,11 @@ impl Health {
         Self::begin(plan, now, false)
     }
 
+    /// Sets whether the health check cannot fail the container before its first success.
+    pub fn with_grace(self, has_grace: bool) -> Self {
+        Self { has_grace, ..self }
+    }
+
     /// Goes on with one that ran before, whose probes had succeeded.
     pub fn resumed(plan: Plan, ready: bool, now: Duration) -> Self {
         let mut health = Self::begin(plan, now, true);
@@ -92,7 +98,7 @@ impl Health {
             (role, track)
         };
         let tracks = plan.checks.iter().map(track).collect();
-        Self { plan, tracks, since: now, finding: Finding::default() }
+        Self { plan, tracks, since: now, finding: Finding::default(), has_grace: false }
     }
 
     /// The probes to be made now. Each is asked for once, until it is answered.
@@ -119,6 +125,10 @@ impl Health {
         let check = self.plan.checks.get(&role)?.clone();
         let track = self.tracks.get_mut(&role)?;
         track.take(&check, answer, self.since, now);
+        if self.has_grace && role == ProbeRole::Health && track.failures >= check.retries {
+            // The wait can take hours, and a probe every second would slow the start down.
+            track.next = Some(now + check.interval);
+        }
         if !was_up && self.is_up() {
             // From here on the others count.
             self.since = now;
@@ -147,7 +157,8 @@ impl Health {
     fn find(&self) -> Finding {
         let failed = |role: ProbeRole| {
             let (track, check) = (self.tracks.get(&role)?, self.plan.checks.get(&role)?);
-            let has_failed = track.failures >= check.retries && role != ProbeRole::Readiness;
+            let is_in_grace = self.has_grace && role == ProbeRole::Health && !track.passed;
+            let has_failed = track.failures >= check.retries && role != ProbeRole::Readiness && !is_in_grace;
             let times =
                 if check.retries == 1 { "once".to_owned() } else { format!("{} times", check.retries) };
             has_failed.then(|| format!("{} probe ({check}) failed {times}: {}", role.as_str(), track.seen))

@@ -67,6 +67,22 @@ fn a_container_that_never_succeeds_has_the_time_that_docker_gives_it() {
 }
 
 #[test]
+fn the_grace_lasts_until_the_first_success() {
+    let mut health = health_of(ContainerSpec { health: tcp(80), ..Default::default() }).with_grace(true);
+    let found = answer_all(&mut health, 0..1000, failed);
+    assert!(found.iter().all(|(_, it)| !it.ready && it.unhealthy.is_none()), "{found:?}");
+    assert!(answer_all(&mut health, 1000..1100, passed).last().unwrap().1.ready);
+    assert!(answer_all(&mut health, 1100..1300, failed).last().unwrap().1.unhealthy.is_some());
+}
+
+#[test]
+fn a_startup_probe_limits_the_grace() {
+    let container = ContainerSpec { health: tcp(80), startup: Some(tcp(80)), ..Default::default() };
+    let found = answer_all(&mut health_of(container).with_grace(true), 0..1000, failed);
+    assert!(found.last().unwrap().1.unhealthy.is_some());
+}
+
+#[test]
 fn failures_must_come_in_a_row() {
     let probe = Probe { interval: Some(secs(1)), retries: Some(2), ..tcp(80) };
     let mut health = health_of(ContainerSpec { health: probe, ..Default::default() });

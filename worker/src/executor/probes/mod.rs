@@ -64,7 +64,7 @@ pub(super) async fn run(
         TaskState::Running if !is_own(&task) || task.status.is_ready() => {
             Health::resumed(plan, task.status.is_ready(), Duration::ZERO)
         }
-        _ => Health::new(plan, Duration::ZERO),
+        _ => Health::new(plan, Duration::ZERO).with_grace(task.health_grace),
     };
     let subject = Subject { peer: Peer::of(&node, task.id), node, task: task.id, spec: task.spec.clone() };
     let mut asked = FuturesUnordered::new();

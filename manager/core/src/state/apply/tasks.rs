@@ -4,7 +4,7 @@ use super::{Refusal, deleted, put};
 use crate::state::{
     Event, IpamOwner, NewTask, ObjectId, Served, State, TaskKey,
     btree::{Map, Set},
-    derived::{claims, services::slot_spec, volume_usage::required_by},
+    derived::{claims, health_grace, services::slot_spec, volume_usage::required_by},
     failures::{Failure, failure},
     invariants::holds::pending_reason,
     loads,
@@ -87,6 +87,7 @@ impl State {
         if self.backups.may_hold_tasks() && self.task(id).is_some_and(is_held) {
             return Ok(None);
         }
+        let has_grace = self.task(id).is_some_and(|task| health_grace::applies(self, task));
         let mut has_data = false;
         let event = self.change_task(id, |task| {
             // A task is immutable once it has a node.
@@ -96,6 +97,9 @@ impl State {
             has_data = claims::has_data(&task.spec);
             task.node = Some(node);
             task.addresses = addresses.to_vec();
+            if has_grace {
+                task.unusual.health_grace = true;
+            }
             if !generic.is_empty() {
                 task.unusual.generic = generic.clone().into();
             }

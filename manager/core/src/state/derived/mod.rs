@@ -4,6 +4,7 @@
 
 pub mod claims;
 pub mod edge_service;
+pub(crate) mod health_grace;
 pub(crate) mod nodes;
 pub mod services;
 pub(crate) mod tasks;

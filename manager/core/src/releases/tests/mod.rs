@@ -1,5 +1,7 @@
 //! Every pass of the harness is that of a new leader.
 
+mod health_grace;
+
 use super::*;
 use crate::{
     requests::{service::Control, stack as requests},

@@ -1,0 +1,57 @@
+//! The health grace: which tasks a health check cannot fail before its first success.
+//!
+//! Compose never kills an unhealthy container, so the checks in Compose files leave no time for an import or a recovery. The grace
+//! belongs to the task and not to its spec, so existing stacks get it without an update.
+
+use super::claims::claims;
+use crate::state::State;
+use proto::model::{
+    FailureAction, Mount, MountKind, ProbeKind, RolloutState, Service, ServiceSpec, Stack, Task, TaskState,
+    cluster::STORAGE_LEVEL,
+};
+
+/// Returns whether a task that is being assigned gets the grace.
+pub(crate) fn applies(state: &State, task: &Task) -> bool {
+    let Some(stack) = state.stack_with(&task.spec).filter(|_| state.has_level(STORAGE_LEVEL)) else {
+        return false;
+    };
+    // While the old task runs on the same data, there is nothing to import or recover.
+    let starts_first = state.tasks_in(task.service, task.slot).any(|old| {
+        old.task_version != task.task_version && old.is_runnable() && old.status.state == TaskState::Running
+    });
+    !starts_first && (writes_data(&task.spec) || !has_fallback(state, stack, task))
+}
+
+/// Returns whether a task is part of an update whose failure leaves other replicas on the old version, or restores it.
+fn has_fallback(state: &State, stack: &Stack, task: &Task) -> bool {
+    let Some(service) = state.service(task.service) else { return false };
+    let is_update = task.task_version == service.task_version
+        && service.rollout.as_ref().is_some_and(|rollout| rollout.state == RolloutState::Updating);
+    let rolls_back = service.spec.update.failure_action == FailureAction::Rollback
+        || service.spec.image_updates.is_some()
+        || state.latest_release(stack.id).is_some_and(|it| it.is_running() && it.options.rollback_on_failure);
+    is_update && (rolls_back || service.replicas().is_some_and(|replicas| replicas > 1))
+}
+
+/// Returns whether a service has a task that writes data and has not been healthy yet. No automatic rollback may stop it.
+pub(crate) fn has_starting_writer(state: &State, service: &Service) -> bool {
+    let has_check =
+        !matches!(service.spec.task.container.health.kind, ProbeKind::Image | ProbeKind::Disabled);
+    state.tasks_of(service.id).any(|task| {
+        task.health_grace
+            && task.task_version == service.task_version
+            && task.is_runnable()
+            && task.status.state == TaskState::Starting
+            && task.status.health.as_ref().map_or(has_check, |health| !health.ready)
+            && writes_data(&task.spec)
+    })
+}
+
+fn writes_data(spec: &ServiceSpec) -> bool {
+    let holds_data = |mount: &Mount| match &mount.kind {
+        MountKind::Volume { .. } => true,
+        MountKind::Bind { source, .. } => claims(spec).any(|claim| claim.source == source.as_str()),
+        MountKind::Tmpfs { .. } => false,
+    };
+    spec.task.container.mounts.iter().any(|mount| !mount.read_only && holds_data(mount))
+}
