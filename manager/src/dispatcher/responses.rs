@@ -1,7 +1,8 @@
-//! The responses of routed services that the proxies report, by which updates are judged.
+//! The responses of routed services that the proxies report, by which updates and releases are judged.
 
 use manager_core::{
     dispatch::edge_proxies::has_proxy,
+    releases::RouteRates,
     state::{State, Transaction},
     updater::{ErrorRates, Responses},
 };
@@ -15,19 +16,28 @@ use tokio::sync::Notify;
 /// The counts of one leadership term. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct ResponseCounts {
-    rates: Arc<Mutex<ErrorRates>>,
+    rates: Arc<Mutex<Rates>>,
     due: Arc<Notify>,
 }
 
+#[derive(Debug, Default)]
+struct Rates {
+    updates: ErrorRates,
+    releases: RouteRates,
+}
+
 impl ResponseCounts {
-    /// Waits until there are new counts for a service that is being updated. Cancel safe.
+    /// Waits until there are new counts for a service or stack that is being updated. Cancel safe.
     pub async fn due(&self) {
         self.due.notified().await;
     }
 
-    /// Returns the failure action of each update whose share of 5xx responses has risen too far.
+    /// Returns the results of the 5xx checks of updates and releases.
     pub fn judge(&self, state: &State, now: Timestamp) -> Vec<Transaction> {
-        self.lock().judge(state, now)
+        let mut rates = self.lock();
+        let mut transactions = rates.updates.judge(state, now);
+        transactions.extend(rates.releases.judge(state, &rates.updates, now));
+        transactions
     }
 
     /// Adds the counts of a node's report, if the node has a proxy.
@@ -43,10 +53,12 @@ impl ResponseCounts {
             };
             for version in &requests.versions {
                 let responses = Responses { total: version.total, errors: version.errors };
-                is_due |= rates.record(service, version.task_version, responses, now);
+                is_due |= rates.updates.record(service, version.task_version, responses, now);
+                is_due |= rates.releases.record(state, service, responses, now);
             }
         }
-        rates.prune(state);
+        rates.updates.prune(state);
+        rates.releases.prune(state);
         if is_due {
             self.due.notify_one();
         }
@@ -54,10 +66,10 @@ impl ResponseCounts {
 
     /// Drops all counts, when the leadership changes.
     pub(super) fn clear(&self) {
-        *self.lock() = ErrorRates::default();
+        *self.lock() = Rates::default();
     }
 
-    fn lock(&self) -> MutexGuard<'_, ErrorRates> {
+    fn lock(&self) -> MutexGuard<'_, Rates> {
         // The counts are valid after each single addition.
         self.rates.lock().unwrap_or_else(PoisonError::into_inner)
     }

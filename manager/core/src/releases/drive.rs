@@ -4,6 +4,7 @@ use super::{
     batch::{self, Batch},
     order,
     rollback::rollback_except,
+    route_check,
     verdict::{self, Verdict},
 };
 use crate::{
@@ -15,7 +16,7 @@ use crate::{
     state::{
         Change, Expect, ObjectId, State, Transaction,
         derived::health_grace::has_starting_writer,
-        records::releases::{Failure, Origin, Outcome, Phase, Progress, Release},
+        records::releases::{Failure, Origin, Outcome, Phase, Progress, Release, RouteCheck},
     },
 };
 use proto::model::{IdSource, Name, Stack, Timestamp};
@@ -80,7 +81,19 @@ impl Driver<'_> {
             }
         }
         if progress.services.values().all(|phase| *phase == Phase::Done) {
-            progress.end = Some((moment.now, Outcome::Succeeded));
+            let timeout = |since: Timestamp| moment.due(since + route_check::TIMEOUT, route_check::TIMEOUT);
+            match &release.progress.route_check {
+                Some(RouteCheck::Pending) => progress.route_check = Some(RouteCheck::Counting(moment.now)),
+                Some(RouteCheck::Counting(since)) if timeout(*since) > moment.now => {
+                    decision.wake(timeout(*since))
+                }
+                Some(RouteCheck::Failed { service, reason }) => {
+                    return Some(self.fail(service, reason.clone(), ids));
+                }
+                None | Some(RouteCheck::Counting(_) | RouteCheck::Passed) => {
+                    progress.end = Some((moment.now, Outcome::Succeeded));
+                }
+            }
         }
         if progress != release.progress {
             return Some(self.with_progress(Transaction::default(), progress));

@@ -9,6 +9,7 @@
 //! | `order` | what an update waits for |
 //! | `batch` | which updates are applied together |
 //! | `verdict` | whether an updated service has succeeded or failed |
+//! | `route_check` | whether a release has raised the 5xx responses of its stack's routes |
 //! | `drive` | the leader's next change to a running release |
 //! | `rollback` | what restores an earlier release |
 
@@ -16,6 +17,7 @@ mod batch;
 mod drive;
 mod order;
 mod rollback;
+mod route_check;
 mod start;
 #[cfg(test)]
 mod tests;
@@ -24,4 +26,5 @@ mod verdict;
 pub(crate) use drive::decide;
 pub use order::{is_step, waiting_for};
 pub use rollback::{RollbackError, rollback};
+pub use route_check::RouteRates;
 pub use start::{Deployment, Started, deploy};

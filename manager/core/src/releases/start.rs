@@ -11,7 +11,7 @@ use crate::{
     },
     state::{
         Change, Expect, ObjectId, State, Transaction,
-        records::releases::{Options, Origin, Outcome, Phase, Progress, Release},
+        records::releases::{Options, Origin, Outcome, Phase, Progress, Release, RouteCheck},
     },
 };
 use proto::model::{Content, Name, Problems, RegistryLogin, Service, Stack, StackSpec, TaskId, Timestamp};
@@ -82,6 +82,19 @@ pub fn deploy(
         for step in services(state, &release.spec).filter(|it| order::is_step(&release.spec, &it.spec.name)) {
             let name = &step.spec.name;
             if !verdict::has_completed(state, step) {
+                release
+                    .progress
+                    .services
+                    .entry(name.clone())
+                    .or_insert(batch::applied_phase(&whole, name, now));
+            }
+        }
+    }
+    if let Some(broken) = latest.filter(|it| it.has_broken_routes()) {
+        // Deploying the same files again must not turn the failure into a success.
+        release.progress.route_check = Some(RouteCheck::Pending);
+        for name in services(state, &release.spec).map(|it| &it.spec.name) {
+            if broken.progress.services.contains_key(name) {
                 release
                     .progress
                     .services

@@ -287,7 +287,7 @@ fn add_releases(harness: &mut TestHarness) {
         let services = ["a", "b", "c"].iter().map(|it| it.parse().unwrap()).zip(phases).collect();
         harness.change(Change::SetReleaseProgress {
             stack,
-            progress: Box::new(Progress { services, end: Some((at, outcome)) }),
+            progress: Box::new(Progress { services, end: Some((at, outcome)), route_check: None }),
         });
     }
 }

@@ -18,7 +18,7 @@ use std::{
 };
 
 /// The minimum number of responses from which a share of errors is judged.
-const RESPONSES_MIN: u64 = 20;
+pub(crate) const RESPONSES_MIN: u64 = 20;
 
 /// The minimum number of errors of the new tasks for a failure.
 const ERRORS_MIN: u64 = 5;
@@ -62,7 +62,7 @@ struct Versions {
 
 /// A sliding window of two halves. Only responses advance it, so that of a version without tasks keeps its last content.
 #[derive(Debug, Clone, Copy, Default)]
-struct Window {
+pub(crate) struct Window {
     older: Responses,
     newer: Responses,
     newer_since: Timestamp,
@@ -91,6 +91,11 @@ impl ErrorRates {
         versions.judged.is_some()
     }
 
+    /// Returns whether a service has enough recent responses to wait for more.
+    pub(crate) fn has_traffic(&self, service: ServiceId, now: Timestamp) -> bool {
+        self.0.get(&service).is_some_and(|versions| versions.has_traffic(now))
+    }
+
     /// Drops the counts of services that are gone or have no route.
     pub fn prune(&mut self, state: &State) {
         self.0.retain(|id, _| state.service(*id).is_some_and(|service| service.spec.is_routed()));
@@ -117,6 +122,10 @@ impl ErrorRates {
 }
 
 impl Versions {
+    fn has_traffic(&self, now: Timestamp) -> bool {
+        self.latest.get(RESPONSES_MIN as usize - 1).is_some_and(|at| now.since(*at) <= RECENT)
+    }
+
     /// Drops versions that the service no longer has. An update that begins or resumes is judged by its responses from then on.
     fn follow(&mut self, service: &Service) {
         let judged = judged_update(service).map(|rollout| (rollout.started_at, service.task_version));
@@ -134,11 +143,9 @@ impl Versions {
             && config.monitor == RolloutConfig::default().monitor
             && config.failure_action != FailureAction::Continue
             && config.max_error_rise != Some(100);
-        let has_traffic =
-            self.latest.get(RESPONSES_MIN as usize - 1).is_some_and(|at| now.since(*at) <= RECENT);
         let has_too_few =
             self.windows.get(&service.task_version).is_none_or(|it| it.sum().total < RESPONSES_MIN);
-        let awaits_responses = may_wait && has_too_few && (has_traffic || rollout.awaits_responses);
+        let awaits_responses = may_wait && has_too_few && (self.has_traffic(now) || rollout.awaits_responses);
         (awaits_responses != rollout.awaits_responses).then(|| Change::PutRollout {
             service: service.id,
             rollout: Box::new(Rollout { awaits_responses, ..rollout.clone() }),
@@ -167,20 +174,20 @@ impl Versions {
 }
 
 impl Window {
-    fn add(&mut self, responses: Responses, now: Timestamp) {
+    pub(crate) fn add(&mut self, responses: Responses, now: Timestamp) {
         if now.since(self.newer_since) >= HALF_WINDOW && self.newer.total >= HALF_WINDOW_RESPONSES {
             *self = Self { older: self.newer, newer: Responses::default(), newer_since: now };
         }
         self.newer = self.newer.plus(responses);
     }
 
-    fn sum(&self) -> Responses {
+    pub(crate) fn sum(&self) -> Responses {
         self.older.plus(self.newer)
     }
 }
 
 impl Responses {
-    fn plus(self, other: Self) -> Self {
+    pub(crate) fn plus(self, other: Self) -> Self {
         Self {
             total: self.total.saturating_add(other.total),
             errors: self.errors.saturating_add(other.errors),
@@ -188,7 +195,7 @@ impl Responses {
     }
 
     /// Returns the percentage of errors; zero without responses.
-    fn percent(self) -> f64 {
+    pub(crate) fn percent(self) -> f64 {
         100.0 * self.errors as f64 / self.total.max(1) as f64
     }
 }
@@ -222,7 +229,7 @@ fn judged_update(service: &Service) -> Option<&Rollout> {
 }
 
 /// Returns whether the share of errors has risen by more than `max_rise` percentage points, and by more than chance.
-fn has_risen(new: Responses, old: Responses, max_rise: u8) -> bool {
+pub(crate) fn has_risen(new: Responses, old: Responses, max_rise: u8) -> bool {
     let rise = new.percent() - old.percent();
     if new.total < RESPONSES_MIN || new.errors < ERRORS_MIN || rise <= f64::from(max_rise) {
         return false;

@@ -41,7 +41,7 @@
 mod begin;
 pub(crate) mod canary;
 mod control;
-mod error_rates;
+pub(crate) mod error_rates;
 mod judge;
 mod known;
 mod message;

@@ -1,6 +1,7 @@
 //! Every pass of the harness is that of a new leader.
 
 mod health_grace;
+mod routes;
 
 use super::*;
 use crate::{

@@ -72,6 +72,27 @@ pub struct Progress {
     pub services: BTreeMap<Name, Phase>,
     /// When and how it ended.
     pub end: Option<(Timestamp, Outcome)>,
+    /// The check of the stack's routes, if they have traffic. Needs feature level 14.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route_check: Option<RouteCheck>,
+}
+
+/// The stage of a release's check for 5xx responses on the routes of its stack.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RouteCheck {
+    /// It starts when every service is done.
+    Pending,
+    /// Every service was done at this time, and responses are being counted.
+    Counting(Timestamp),
+    /// No route's share of errors has risen.
+    Passed,
+    /// The share of errors has risen, which fails the release.
+    Failed {
+        /// The changed service to report.
+        service: Name,
+        /// The cause, for users.
+        reason: String,
+    },
 }
 
 /// How far one service of a release has come.
@@ -125,6 +146,11 @@ impl Release {
     /// Returns whether it ended with success.
     pub fn has_succeeded(&self) -> bool {
         matches!(self.progress.end, Some((_, Outcome::Succeeded)))
+    }
+
+    /// Returns whether the check of the stack's routes has failed.
+    pub fn has_broken_routes(&self) -> bool {
+        matches!(self.progress.route_check, Some(RouteCheck::Failed { .. }))
     }
 
     /// Returns whether a service's update waits, or was withdrawn.
