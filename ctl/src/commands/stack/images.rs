@@ -1,6 +1,6 @@
 //! The images of a stack's services, pinned to what their names stand for.
 
-use super::{Session, image_ports, project::Read};
+use super::{Session, image_ports, moved_tags, project::Read};
 use crate::{
     client::Client,
     commands::image::resolve::{apply, image_of, in_cluster, resolve},
@@ -315,6 +315,14 @@ impl Choice {
                 continue;
             };
             apply(&resolved, spec);
+            // An image in the cluster changes only when a user replaces it.
+            let is_asked_for = is_in_cluster(&resolved) || self.policy(spec) == Some(PullPolicy::Always);
+            if !is_asked_for
+                && let Some(deployed) = self.present.get(&spec.name).and_then(|it| it.spec.as_ref())
+                && let Some(warning) = moved_tags::warning(&image, deployed, spec)
+            {
+                warnings.insert(warning.clone(), ResolveImageResponse { warning, ..Default::default() });
+            }
             if !resolved.warning.is_empty() {
                 warnings.insert(resolved.warning.clone(), resolved);
             }

@@ -13,6 +13,7 @@ mod images;
 mod left_over;
 mod logs;
 mod ls;
+mod moved_tags;
 mod pasted;
 mod project;
 mod project_files;
