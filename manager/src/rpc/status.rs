@@ -50,6 +50,16 @@ pub fn of_propose(error: ProposeError) -> Status {
     }
 }
 
+/// Like [`of_propose`], but with the denied fields as details, which the client maps to positions in its Compose files.
+pub fn of_stack_denial(error: ProposeError) -> Status {
+    if let ProposeError::Denied(denied) = &error
+        && let Some(problems) = denied.problems()
+    {
+        return error_detail::status(Code::PermissionDenied, problems);
+    }
+    of_propose(error)
+}
+
 /// Returns the status for an RPC that reached a former leader.
 pub fn leader_changing() -> Status {
     Status::unavailable("the cluster's leader is changing; try again")

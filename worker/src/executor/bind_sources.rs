@@ -2,6 +2,7 @@
 
 use super::mounts::ResolveError;
 use crate::config::DaemonSockets;
+use proto::model::mount::TIME_ZONE_FILES;
 use std::{
     fs, io,
     os::unix::{fs::FileTypeExt, net::UnixDatagram},
@@ -44,6 +45,8 @@ impl BindSources {
         let found = match fs::metadata(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             Err(_) if self.is_reserved(path) => return Err(ResolveError::NoSocket { source_path, target }),
+            // Any operator may mount these, and a directory in their place would break the node's own tools.
+            Err(_) if create && TIME_ZONE_FILES.contains(&source) => Ok(PathBuf::from("/dev/null")),
             Err(_) if create => fs::create_dir_all(path).map(|()| path.to_owned()),
             Err(_) => return Err(ResolveError::NoSource { source_path, target }),
             Ok(_) if self.has_remapped_users && self.is_socket(path) => socket_mounts::pin(&resolved(path)),

@@ -6,6 +6,7 @@
 //! A service can be given more than whoever asks for it has: files of a node, a secret of another stack. So what it comes to
 //! have by a change is looked at as well; what an admin has given it before it keeps.
 
+mod fields;
 mod granted;
 mod images;
 mod names;
@@ -20,7 +21,7 @@ use crate::{
 };
 pub use images::{RegistryCheck, RequestedImage, registry_check};
 use proto::model::{
-    HostPattern, Name, PersonId, TokenDigest, User, UserRole, mount_passwords::without_passwords,
+    HostPattern, Name, PersonId, Problems, TokenDigest, User, UserRole, mount_passwords::without_passwords,
 };
 use std::collections::BTreeMap;
 use uses::{Uses, of_connections, of_network};
@@ -100,6 +101,8 @@ pub enum Denied {
         name: Name,
         /// The volume's name.
         volume: String,
+        /// The service and the index of its mount, unless the name comes from a template.
+        mount: Option<(Name, usize)>,
     },
     /// A service would get at more of its nodes than it has.
     #[error(
@@ -110,6 +113,8 @@ pub enum Denied {
         options: String,
         /// The service or network.
         object: String,
+        /// For a service, the field of each option.
+        problems: Option<Problems>,
     },
     /// A service would get a wildcard route, which receives the requests of all unclaimed hosts under it.
     #[error(
@@ -219,9 +224,10 @@ fn check_uses(person: &User, before: &State, after: &State, object: ObjectId) ->
     let (had, has) = (had.unwrap_or_default(), has.unwrap_or_default());
     let new: Vec<&str> = has.of_nodes.difference(&had.of_nodes).map(String::as_str).collect();
     if !new.is_empty() {
+        let problems = fields::of_host_access(after, object, &new);
         let object = words(before, after, object);
         // It may come from a spec that an admin has made.
-        return Err(Denied::IntoNodes { options: without_passwords(&new.join(", ")), object });
+        return Err(Denied::IntoNodes { options: without_passwords(&new.join(", ")), object, problems });
     }
     if let Some(host) = has.wildcards.difference(&had.wildcards).next() {
         return Err(Denied::Wildcard { host: host.clone(), object: words(before, after, object) });

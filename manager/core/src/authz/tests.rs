@@ -143,6 +143,37 @@ fn only_an_admin_lets_a_service_reach_into_nodes_and_it_keeps_what_it_has() {
 }
 
 #[test]
+fn an_operator_may_only_read_the_time_zone_files() {
+    let harness = TestHarness::new();
+    for (source, read_only, allowed) in [
+        ("/etc/localtime", true, true),
+        ("/etc/timezone", true, true),
+        ("/etc/localtime", false, false),
+        ("/etc/timezone/../hostname", true, false),
+        ("/etc", true, false),
+    ] {
+        let mut spec = of_stack("shop_web", "shop").mount(bind(source)).build();
+        spec.task.container.mounts[0].read_only = read_only;
+        let change = create(&harness.state, ServiceId::from_bits(9), spec, harness.now).unwrap();
+        let result = may(&person(UserRole::Operator, &["shop"]), &harness.state, &change);
+        assert_eq!(result.is_ok(), allowed, "{source} {read_only}: {result:?}");
+    }
+}
+
+#[test]
+fn a_denied_mount_has_its_service_and_field() {
+    let harness = TestHarness::new();
+    let change = creating(&harness, service("web").mount(volume("data")).mount(bind("/srv")));
+    let mut after = harness.state.clone();
+    after.apply(&change).unwrap();
+    let denied =
+        check(&person(UserRole::Operator, &[]), &harness.state, &after, &change.changes).unwrap_err();
+    let problem = denied.problems().unwrap().0.remove(0);
+    assert_eq!(problem.path, "task.container.mounts[1]");
+    assert_eq!(problem.object.unwrap().name, "web");
+}
+
+#[test]
 fn a_label_leads_a_service_to_nothing_else() {
     let mut harness = TestHarness::new();
     harness.deploy(stack("shop_big").service(service("shop_big_web")), false).unwrap();

@@ -16,6 +16,8 @@ use proto::model::{
     TaskNetwork, User,
     confinement::Seccomp,
     log::{LogAddress, LogConfig},
+    mount::TIME_ZONE_FILES,
+    mount_options::Propagation,
     stack::stack_of,
 };
 use std::collections::BTreeSet;
@@ -111,10 +113,17 @@ pub(super) fn of_network(person: &User, spec: &NetworkSpec) -> Uses {
     uses
 }
 
-/// A mount that shows files of the node, or lets it mount what it is told.
-fn reaching_mount(mount: &Mount) -> Option<String> {
+/// Returns the option for a mount that grants host access: to files of the node, or to a device or plugin.
+pub(super) fn reaching_mount(mount: &Mount) -> Option<String> {
     let access = if mount.read_only { ",readonly" } else { "" };
     match &mount.kind {
+        MountKind::Bind { source, options }
+            if mount.read_only
+                && options.propagation == Propagation::RPrivate
+                && TIME_ZONE_FILES.contains(&source.as_str()) =>
+        {
+            None
+        }
         MountKind::Bind { source, .. } => Some(format!("--mount type=bind,source={source}{access}")),
         MountKind::Volume { options, .. } => match (&options.device, &options.plugin) {
             (_, Some(plugin)) => {

@@ -2,7 +2,7 @@
 //!
 //! A mount names a volume but no node, so every copy counts. That includes a lost one, whose name is reserved for the restore.
 
-use super::{Denied, granted};
+use super::{Denied, fields, granted};
 use crate::{
     queries::ownership::{expand, is_own_volume, known_stacks, mounting_stacks, owners, patterns},
     state::{ObjectId, State},
@@ -49,8 +49,10 @@ pub(super) fn check(user: &User, before: &State, after: &State, object: ObjectId
             .map(|spec| spec.into_iter().flat_map(patterns).collect());
     // In `after`, the new mount itself would make its stack an owner.
     let mut added = new.difference(&old).flat_map(|pattern| candidates(before, pattern));
-    let foreign = added.find(|volume| !is_own_volume(user, before, volume));
-    foreign.map_or(Ok(()), |volume| Err(Denied::Volume { name: user.name.clone(), volume }))
+    let Some(volume) = added.find(|volume| !is_own_volume(user, before, volume)) else { return Ok(()) };
+    let mount =
+        after.service(id).and_then(|it| Some((it.spec.name.clone(), fields::mount_of(&it.spec, &volume)?)));
+    Err(Denied::Volume { name: user.name.clone(), volume, mount })
 }
 
 /// Returns the names to authorize for a pattern: itself, and the expansions that could be another stack's.

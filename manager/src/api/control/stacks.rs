@@ -6,7 +6,7 @@ use super::{
 use crate::{
     clock::{Clock, RandomIds},
     consensus::store::ProposeError,
-    rpc::status::{of_find, of_problems, of_propose},
+    rpc::status::{of_find, of_problems, of_propose, of_stack_denial},
     volume_backups::of_backup,
 };
 use manager_core::{
@@ -139,7 +139,7 @@ impl ControlService {
             let changes = applied.changes.iter().map(wire_change).collect();
             // Proposing authorizes only the first batch, and a step must not run for a release that is denied later.
             if let Some(author) = self.store.author() {
-                author.sign(&state, vec![applied.transaction.clone()]).map_err(of_propose)?;
+                author.sign(&state, vec![applied.transaction.clone()]).map_err(of_stack_denial)?;
             }
             if dry_run {
                 // After a real deployment, the client lists them with the routes.
