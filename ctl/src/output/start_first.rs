@@ -10,7 +10,7 @@ use proto::{
 pub fn notice(service: &Service) -> Option<String> {
     let spec = service.spec.as_ref().filter(|_| service.job.is_none())?;
     spec.update.as_ref().filter(|update| update.order() == Order::StartFirst)?;
-    let cause = volume_cause(spec).or_else(|| port_cause(spec))?;
+    let cause = project_path_cause(spec).or_else(|| volume_cause(spec)).or_else(|| port_cause(spec))?;
     Some(format!("shoal: note: service {}: {cause}", spec.name))
 }
 
@@ -37,6 +37,17 @@ fn exclusive_volume(mount: &wire::Mount) -> Option<String> {
         })
     };
     (of_task("old") == of_task("new")).then(|| name.to_owned())
+}
+
+/// The Compose file does not declare the volume of a project path, so it cannot give it a label.
+fn project_path_cause(spec: &ServiceSpec) -> Option<String> {
+    let mounts = &spec.task.as_ref()?.container.as_ref()?.mounts;
+    let mount = Mount::try_from(mounts.iter().find(|it| exclusive_volume(it).is_some())?.clone()).ok()?;
+    let path = mount.project_path()?;
+    Some(format!(
+        "a task that writes to {path} is replaced stop-first instead of start-first: mount the path with :ro, and keep \
+         what two tasks can write at once in a named volume with the label {SHARED_LABEL}=true"
+    ))
 }
 
 fn port_cause(spec: &ServiceSpec) -> Option<String> {

@@ -1,15 +1,16 @@
 //! The node's disk usage, for `shoal system df`.
 
-use super::{local_service::LocalService, volumes};
-use crate::{distribution, images::of_store};
+use super::volumes;
+use crate::{distribution, images::of_store, node::Node};
 use proto::{
     error_chain::full_chain,
     wire::{DiskUsage, GetDiskUsageResponse},
 };
 use tonic::Status;
+use worker_images::ImageStore;
 
 /// Measures images, containers, volumes, replicas and the build cache.
-pub async fn measure(LocalService { node, store }: &LocalService) -> Result<GetDiskUsageResponse, Status> {
+pub async fn measure(node: &Node, store: &ImageStore) -> Result<GetDiskUsageResponse, Status> {
     let totals = store.totals().await.map_err(|error| of_store(&error))?;
     let images = DiskUsage {
         total_count: totals.count as u64,

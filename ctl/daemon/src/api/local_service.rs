@@ -242,7 +242,7 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         _: Request<wire::GetDiskUsageRequest>,
     ) -> Result<Response<wire::GetDiskUsageResponse>, Status> {
-        disk_usage::measure(self).await.map(Response::new)
+        disk_usage::measure(&self.node, &self.store).await.map(Response::new)
     }
 
     async fn load_image(

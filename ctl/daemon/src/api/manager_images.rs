@@ -2,6 +2,7 @@
 //!
 //! These RPCs are not forwarded to the leader, so the handlers look up the user themselves.
 
+use super::disk_usage;
 use crate::{
     distribution::catalog::Actor,
     images::{self, catalog_lookup, cluster_push, exposed_ports, resolve},
@@ -84,6 +85,16 @@ impl manager_images_server::ManagerImages for ManagerImagesService {
         let actor = Actor { user: user.map(|user| user.id), addr: caller.addr };
         self.0.distribution.store_project_files(actor, first, chunks).await?;
         Ok(Response::new(wire::SendProjectFilesResponse {}))
+    }
+
+    async fn get_disk_usage(
+        &self,
+        request: Request<wire::GetDiskUsageRequest>,
+    ) -> Result<Response<wire::GetDiskUsageResponse>, Status> {
+        let caller = caller_of(&request)?;
+        self.authorize(caller, "/shoal.v1.ManagerImages/GetDiskUsage").await?;
+        let store = self.0.distribution.images().await?;
+        disk_usage::measure(&self.0, store).await.map(Response::new)
     }
 
     async fn resolve_image(

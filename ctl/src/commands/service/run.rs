@@ -20,6 +20,7 @@ use proto::{
     },
 };
 use std::io::{self, IsTerminal};
+use tonic::{Code, Status};
 
 /// The exit status for a task that did not start, as in `docker run`.
 const NOT_STARTED: u8 = 125;
@@ -33,11 +34,22 @@ pub async fn run(session: &Session, args: ServiceRunArgs) -> Result<(), CliError
     }
     let request = request(&args)?;
     let client = session.client().await?;
-    let job = client.control().run_service(request).await.map_err(CliError::cluster)?.into_inner();
+    let job = client.control().run_service(request).await.map_err(rejection)?.into_inner();
     let outcome = attach(session, &client, &job, &args).await;
     // If this fails, the job's TTL removes it.
     let _ = client.control().remove_service(RemoveServiceRequest { service: job.id }).await;
     outcome
+}
+
+/// Adds a remedy for an unknown service: `docker compose run` also finds the services of inactive profiles.
+fn rejection(status: Status) -> CliError {
+    if status.code() != Code::NotFound {
+        return CliError::cluster(status);
+    }
+    CliError::cluster(Status::not_found(format!(
+        "{}; if it is in a Compose profile, give it `deploy: {{replicas: 0}}` and deploy the stack with --profile",
+        status.message()
+    )))
 }
 
 fn request(args: &ServiceRunArgs) -> Result<RunServiceRequest, Problems> {

@@ -16,18 +16,27 @@ use crate::{
 use proto::wire::{GetDiskUsageRequest, ListBuildCacheRequest, ListImagesRequest, MeasureVolumesRequest};
 use tonic::{Code, Status};
 
-/// Shows the node's disk usage.
+/// Shows the disk usage of the node, or of the manager that a context connects to.
 pub async fn run(session: &Session, args: DfArgs) -> Result<(), CliError> {
     if args.verbose {
         let text = details(session).await?.render(args.format.as_deref(), times::now_ms())?;
         return Ok(session.printer.data(text)?);
     }
-    let usage = session.client().await?.node().get_disk_usage(GetDiskUsageRequest {}).await;
+    let client = session.client().await?;
+    let usage = match client.manager_images() {
+        Some(mut manager) => manager.get_disk_usage(GetDiskUsageRequest {}).await,
+        None => client.node().get_disk_usage(GetDiskUsageRequest {}).await,
+    };
     let usage = usage.map_err(|status| match status.code() {
         Code::Unimplemented => Status::unimplemented("this daemon cannot report its disk usage: upgrade it"),
         _ => status,
     });
     let usage = usage.map_err(CliError::node)?.into_inner();
+    if client.is_context() {
+        session.printer.note(
+            "shoal: note: this covers only the connected manager; for another node, use --host ssh://NODE",
+        );
+    }
     let format = Format::choose(&LISTING, args.format.as_deref(), false);
     Ok(session.printer.data(render(&LISTING, &format, rows(&usage))?)?)
 }

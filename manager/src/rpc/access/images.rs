@@ -9,4 +9,6 @@ pub(super) const RULES: &[Rule] = &[
     stream("/shoal.v1.ManagerImages/LoadImage", Who::Operator, ServedBy::Here).by_stack(),
     stream("/shoal.v1.ManagerImages/SendProjectFiles", Who::Operator, ServedBy::Here).by_stack(),
     read("/shoal.v1.ManagerImages/ResolveImage", Who::Viewer, ServedBy::Here).by_stack(),
+    // It reads every container and volume directory, which is too costly to offer to viewers.
+    read("/shoal.v1.ManagerImages/GetDiskUsage", Who::Operator, ServedBy::Here),
 ];
