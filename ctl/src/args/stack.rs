@@ -100,6 +100,9 @@ pub struct DeployArgs {
     /// stack that is new or has a TTL, which 0 removes
     #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse_ms)]
     pub ttl: Option<u64>,
+    /// Give the services new anonymous volumes, filled from their images; the old ones remain for a rollback
+    #[arg(long)]
+    pub renew_anon_volumes: bool,
     /// Preview the changes, the tasks that would be replaced and their placement, without applying anything
     #[arg(long)]
     pub dry_run: bool,

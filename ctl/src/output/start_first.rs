@@ -15,7 +15,11 @@ pub fn notice(service: &Service) -> Option<String> {
 }
 
 fn volume_cause(spec: &ServiceSpec) -> Option<String> {
-    let volume = spec.task.as_ref()?.container.as_ref()?.mounts.iter().find_map(exclusive_volume)?;
+    // The anonymous volumes of a service that did not ask for start-first have their own notice.
+    let is_default = spec.update.is_some_and(|update| update.order_is_default);
+    let mounts = spec.task.as_ref()?.container.as_ref()?.mounts.iter();
+    let volume =
+        mounts.filter(|it| !is_default || it.anonymous_origin().is_none()).find_map(exclusive_volume)?;
     let exception =
         if spec.min_available.is_some() { ", unless --min-available covers all replicas" } else { "" };
     Some(format!(

@@ -1,6 +1,7 @@
 //! Stacks: from Compose files to what the managers are asked for.
 
 mod aliases;
+pub mod anonymous_volumes;
 mod autoscale;
 pub mod backups;
 pub mod build_source;

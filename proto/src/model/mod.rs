@@ -5,6 +5,7 @@ pub mod address_pools;
 pub mod affinity;
 pub mod alert;
 pub mod alias;
+pub mod anonymous_volumes;
 pub mod attached_container;
 pub mod autoscale;
 pub mod backups;

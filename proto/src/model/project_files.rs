@@ -29,7 +29,7 @@ impl Mount {
         self.volume_label(DIGEST_LABEL)?.parse().ok()
     }
 
-    fn volume_label(&self, label: &str) -> Option<&str> {
+    pub(super) fn volume_label(&self, label: &str) -> Option<&str> {
         match &self.kind {
             MountKind::Volume { options, .. } => options.labels.get(label).map(String::as_str),
             MountKind::Bind { .. } | MountKind::Tmpfs { .. } => None,

@@ -47,7 +47,7 @@ pub use disk::room::Room;
 pub use load::{LoadCheck, LoadError, Loaded};
 pub use pull::certs_dir::CertsDirError;
 pub use pull::lookup::{
-    RemoteImage, declared_platforms, declared_ports, log_in, look_up, look_up_news, look_up_ports,
+    RemoteImage, declared_config, declared_platforms, log_in, look_up, look_up_config, look_up_news,
     plugin_config,
 };
 pub use pull::progress::{LayerProgress, LayerState, PullProgress};

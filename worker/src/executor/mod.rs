@@ -1,5 +1,6 @@
 //! Executes the agent's decisions, with one lightweight async task per cluster task.
 
+mod anonymous_volumes;
 pub(crate) mod apparmor;
 mod bind_sources;
 pub(crate) mod connection;

@@ -1,6 +1,7 @@
 //! Runs one task: executes its steps in order and waits for its container to exit.
 
 use super::{
+    anonymous_volumes,
     connections::{until_drained, until_listening},
     last_lines::last_lines,
     node::Node,
@@ -255,6 +256,10 @@ impl TaskRunner {
         }
         // A daemon that is killed would forget that this container was to be started, and start it again.
         if let Err(error) = self.node.ledger.check_durable() {
+            return self.fail("cannot start task", &error).await;
+        }
+        let updated = anonymous_volumes::update(&self.node, self.task.as_deref()).await;
+        if let Err(error) = updated {
             return self.fail("cannot start task", &error).await;
         }
         if !project_mounts.is_empty() {

@@ -1,4 +1,4 @@
-//! Reads the ports that an image exposes, from this node, the cluster or its registry.
+//! Reads the ports and volumes that an image declares, from this node, the cluster or its registry.
 
 use super::{
     catalog_lookup::{catalog_state, read_document},
@@ -15,7 +15,7 @@ use proto::{
 };
 use tokio::time::timeout;
 use tonic::Status;
-use worker_images::{ImageStore, Reference, declared_ports, look_up_ports};
+use worker_images::{ImageStore, Reference, declared_config, look_up_config};
 
 /// Responds to a request with `ports_only`.
 pub(crate) async fn read(
@@ -25,23 +25,24 @@ pub(crate) async fn read(
     reference: &Reference,
 ) -> Result<ResolveImageResponse, Status> {
     let local = store.resolve(&reference.to_string()).await.map_err(|error| of_store(&error))?;
-    let ports = if let Some(image) = local {
-        image.config.exposed_ports
+    let config = if let Some(image) = local {
+        image.config
     } else if let Some(state) = catalog_state(node).await
         && let Some(config) = config_in(&state, reference)
     {
-        declared_ports(&read_document(node, &state, &config).await.map_err(Status::unavailable)?)
+        declared_config(&read_document(node, &state, &config).await.map_err(Status::unavailable)?)
     } else if request.cluster_only {
         return Err(Status::not_found(format!("image {} is not in the cluster", request.reference)));
     } else {
         let options = Registries::of(node).options(reference, request.registry_login);
-        timeout(RESOLVE_TIMEOUT, Box::pin(look_up_ports(reference, &options)))
+        timeout(RESOLVE_TIMEOUT, Box::pin(look_up_config(reference, &options)))
             .await
             .map_err(|_| Status::deadline_exceeded(format!("registry {} timed out", reference.registry())))?
             .map_err(|error| Status::failed_precondition(full_chain(&error)))?
     };
-    let exposed_ports = ports.into_iter().collect();
-    Ok(ResolveImageResponse { reference: request.reference, exposed_ports, ..Default::default() })
+    let exposed_ports = config.exposed_ports.into_iter().collect();
+    let volumes = config.volumes.into_iter().collect();
+    Ok(ResolveImageResponse { reference: request.reference, exposed_ports, volumes, ..Default::default() })
 }
 
 /// Returns the config of an image in the catalog; for an index, that of its first image.

@@ -102,6 +102,14 @@ pub(crate) fn check(
         };
         problems.push(problem.caused_by(lost.of_backup(volume)));
     }
+    for VolumeBackupStatus { name, hostname, stack, .. } in &listed.left_behind {
+        let copy = format!("--node {} {}", quote_if_needed(hostname), quote_if_needed(name));
+        let reason = format!(
+            "its task runs without the data on node {hostname}; to return to it, scale the service to 0 and run \
+             'shoal volume adopt {copy}'; to discard it, run 'shoal volume rm {copy}'"
+        );
+        problems.push(Object::new("volume", name, stack, "volumes").problem(Harm::Data, reason, ""));
+    }
     let cluster = Object::new("backup", "cluster", "", "volumes");
     if listed.is_standby {
         let (reason, command) =

@@ -34,13 +34,13 @@ pub async fn in_cluster(client: &Client, image: &str) -> ResolveImageResponse {
     send(client, image, ResolveImageRequest { cluster_only: true, ..Default::default() }).await
 }
 
-/// Returns the exposed ports of an image, or why it cannot be read. `may_query` allows requests to its registry.
-pub async fn exposed_ports(
+/// Returns the exposed ports and volumes of an image, or why it cannot be read. `may_query` allows requests to its registry.
+pub async fn config(
     client: &Client,
     image: &str,
     login: Option<&RegistryLogin>,
     may_query: bool,
-) -> Result<Vec<String>, String> {
+) -> Result<ResolveImageResponse, String> {
     let request = ResolveImageRequest {
         registry_login: login.cloned(),
         cluster_only: !may_query,
@@ -48,7 +48,7 @@ pub async fn exposed_ports(
         ..Default::default()
     };
     let response = call(client, image, request).await.map_err(|status| status.message().to_owned())?;
-    if response.warning.is_empty() { Ok(response.exposed_ports) } else { Err(response.warning) }
+    if response.warning.is_empty() { Ok(response) } else { Err(response.warning) }
 }
 
 async fn call(

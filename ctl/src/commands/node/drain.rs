@@ -1,6 +1,6 @@
 //! `node drain`.
 
-use super::{Session, data, own_name, update};
+use super::{Session, anonymous_volumes, data, own_name, update};
 use crate::{
     args::node::{DrainArgs, UpdateArgs},
     client::Client,
@@ -25,10 +25,10 @@ pub async fn run(session: &Session, args: DrainArgs) -> Result<(), CliError> {
         ..UpdateArgs::default()
     };
     update::check(&change)?;
-    if args.move_volumes {
-        return Box::pin(drain_with_volumes(session, &args.nodes, &change)).await;
-    }
     let client = session.client().await?;
+    if args.move_volumes || (!args.detach && anonymous_volumes::are_on(&client, &args.nodes).await) {
+        return Box::pin(drain_with_volumes(session, &args.nodes, &change, args.move_volumes)).await;
+    }
     let mut refusals = Refusals::default();
     let mut drained = Vec::new();
     for node in &args.nodes {
@@ -50,11 +50,16 @@ async fn drain_with_volumes(
     session: &Session,
     nodes: &[String],
     change: &UpdateArgs,
+    moves_named: bool,
 ) -> Result<(), CliError> {
     let mut operations = Operations::connect(session).await?;
     cluster_volumes::require_records(&operations.client).await?;
     for node in nodes {
-        let moved = move_volumes(session, &mut operations, node).await;
+        let moved = if moves_named {
+            move_volumes(session, &mut operations, node).await
+        } else {
+            anonymous_volumes::move_away(session, &mut operations, node).await
+        };
         moved.inspect_err(|_| session.printer.warning(&format!("node {node} was not drained")))?;
         update::carry_out(session, &operations.client, node, change).await?;
         // Waiting only reads.

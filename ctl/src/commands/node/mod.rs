@@ -1,6 +1,7 @@
 //! `shoal node`.
 
 mod add;
+mod anonymous_volumes;
 mod data;
 mod drain;
 mod inspect;

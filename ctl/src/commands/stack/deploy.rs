@@ -1,7 +1,7 @@
 //! `stack deploy`.
 
 use super::{
-    Session,
+    Session, anonymous_volumes,
     build::{Overrides, Plan},
     converge::Wait,
     diff, images, left_over, project, project_files, release, rollback,
@@ -84,6 +84,12 @@ async fn apply(
     let pinned = images::pin(&client, &read, spec, when, &request.registry_logins, plan.services()).await?;
     pinned.print_warnings(session);
     project::print_warnings(session, &read.reconcile(&client, spec, &pinned.services).await?);
+    for warning in
+        anonymous_volumes::keep(&client, &mut request, &pinned.services, when, args.renew_anon_volumes)
+            .await?
+    {
+        session.printer.warning(&warning);
+    }
     project::print_warnings(session, &read.drop_rejected(&client, &mut request, &pinned.services).await);
     if args.dry_run {
         return diff::show(session, &client, &read, request).await.map(|_| None);
@@ -140,6 +146,7 @@ async fn follow(
 pub fn notices(applied: &ApplyStackResponse, pinned: &images::Pinned) -> Vec<String> {
     let mut notices: Vec<String> = applied.services.iter().filter_map(start_first::notice).collect();
     notices.extend(data_warnings(applied));
+    notices.extend(anonymous_volumes::notices(applied, &pinned.services));
     for before in pinned.services.iter().filter(|spec| pinned.republished.contains(resolve::image_of(spec))) {
         let mut deployed = applied.services.iter();
         let after =

@@ -1,6 +1,6 @@
 //! `stack diff`, which is `stack deploy --dry-run` under another name.
 
-use super::{Session, build::Plan, images, left_over, project, project_files};
+use super::{Session, anonymous_volumes, build::Plan, images, left_over, project, project_files};
 use crate::{
     args::stack::DiffArgs,
     client::Client,
@@ -40,6 +40,9 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     let pinned = images::pin(&client, &read, spec, when, &Default::default(), plan.services()).await?;
     pinned.print_warnings(session);
     project::print_warnings(session, &read.reconcile(&client, spec, &pinned.services).await?);
+    for warning in anonymous_volumes::keep(&client, &mut request, &pinned.services, when, false).await? {
+        session.printer.warning(&warning);
+    }
     project::print_warnings(session, &read.drop_rejected(&client, &mut request, &pinned.services).await);
     show(session, &client, &read, request).await
 }

@@ -31,7 +31,7 @@ pub async fn label(
     let may_query = may_query && is_pinned;
     let mut warning = None;
     if !is_current {
-        match resolve::exposed_ports(client, image, login, may_query).await {
+        match resolve::config(client, image, login, may_query).await.map(|config| config.exposed_ports) {
             Ok(mut exposed) => {
                 exposed.retain(|port| port.trim_end_matches("/tcp").parse::<u16>().is_ok());
                 exposed.truncate(PORTS_MAX);

@@ -1,5 +1,6 @@
 //! `shoal stack`.
 
+mod anonymous_volumes;
 mod build;
 mod config;
 mod converge;

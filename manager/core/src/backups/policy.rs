@@ -59,10 +59,12 @@ pub(super) fn stored_policy<'a>(state: &'a State, name: &str, node: NodeId) -> O
     };
     let named = |key: &str| backups.policies.get(key).map(|stored| &**stored).filter(applies);
     let templated = || slots.iter().find_map(|it| it.mounts_of(name).find_map(|(source, _)| named(source)));
+    let is_anonymous =
+        slots.iter().any(|it| it.mounts_of(name).any(|(_, mount)| mount.kept_anonymous().is_some()));
     let covers = |default: &&StoredPolicy| {
         keeps_data(&slots, name)
             && !is_outside_project(state, copy)
-            && (default.covers_all_storage || !is_host_path(name))
+            && (default.covers_all_storage || !is_host_path(name) && !is_anonymous)
     };
     named(name).or_else(templated).or_else(|| backups.default_policy.as_ref().filter(covers))
 }

@@ -10,6 +10,7 @@ use super::{
 use crate::{
     orchestrator::{new_task, takes_tasks},
     queries::{
+        backups::is_restorable,
         contacts::{Contact, Liveness},
         dependencies,
         host_directories::{root_of, with_nested},
@@ -49,8 +50,11 @@ pub(super) fn group(state: &State, name: &str, node: NodeId) -> Vec<String> {
         for claim in claims(mounter.spec).filter(|claim| claim.binds) {
             let source = mounter.expand(claim.source);
             let follows = |copy: &VolumeRecord| {
-                let fails_over =
-                    !is_ready(state, node) && !stand_ins(state, mounter.spec, &copy.name, node).is_empty();
+                // A restore must not depend on a snapshot of data that the slot can run without.
+                let fails_over = !is_ready(state, node)
+                    && !is_restorable(state, &copy.name, node)
+                    && (state.dispensable_home(mounter.spec, mounter.slot, claim.source).is_some()
+                        || !stand_ins(state, mounter.spec, &copy.name, node).is_empty());
                 is_copyable(state, copy) && (is_requested || !needs_request(state, copy)) && !fails_over
             };
             let other = match root_of(state, &source, node) {

@@ -20,6 +20,7 @@ use crate::{
             volumes::{Contents, Owner, Status, VolumeRecord},
         },
     },
+    volumes::is_left_behind,
 };
 use proto::{
     model::{BackupMode, Timestamp, User},
@@ -68,8 +69,12 @@ pub fn list(
         backups.operations.values().filter(|it| may_see(user, it) && it.names().any(is_wanted)),
     );
     operations.sort_by_key(|it| it.sequence);
+    let left_behind = state
+        .volumes()
+        .filter(|it| is_wanted(&it.name) && owns(user, &it.owner) && is_left_behind(state, it));
     wire::ListVolumeBackupsResponse {
         volumes,
+        left_behind: left_behind.map(|copy| of_copy(state, copy, None, false, now)).collect(),
         default_policy: backups.default_policy.as_ref().map(|it| (&it.policy).into()),
         target_url: backups.target.as_ref().map(|it| it.url.clone()).unwrap_or_default(),
         is_standby: backups.is_standby,

@@ -103,6 +103,7 @@ pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: R
     let is_written = || match slot {
         SlotKey::Replica(_) => {
             state.homes_of(spec, slot).any(|(volume, _)| volume_binding::is_exclusive(&spec.task, volume))
+                || crate::volumes::pending_adoption(state, spec, slot).is_some()
         }
         // The next task is on the same node in any case.
         SlotKey::Node(_) => volume_binding::handed_over(&spec.task).is_some(),

@@ -68,9 +68,12 @@ pub(crate) fn decide(
             }
         } else {
             let count = filled.len() - wanted;
-            let has_data = filled
-                .iter()
-                .any(|&number| state.homes_of(&service.spec, SlotKey::Replica(number)).next().is_some());
+            let has_anonymous =
+                service.spec.task.container.mounts.iter().any(|it| it.kept_anonymous().is_some());
+            let has_data = has_anonymous
+                || filled
+                    .iter()
+                    .any(|&number| state.homes_of(&service.spec, SlotKey::Replica(number)).next().is_some());
             let given_up = match has_data {
                 true => filled.iter().rev().take(count).copied().collect(),
                 false => surplus(state, &filled, &all, count),

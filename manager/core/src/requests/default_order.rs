@@ -4,7 +4,9 @@
 
 use crate::state::State;
 use proto::{
-    model::{RolloutConfig, RolloutOrder, ServiceSpec, cluster::RELEASES_LEVEL},
+    model::{
+        RolloutConfig, RolloutOrder, ServiceSpec, anonymous_volumes::FROM_IMAGE, cluster::RELEASES_LEVEL,
+    },
     wire::{self, mount::Kind, published_port, rollout_config::Order, service_spec::Mode},
 };
 
@@ -28,7 +30,9 @@ pub fn resolve(state: &State, present: Option<&ServiceSpec>, spec: &mut wire::Se
 fn can_overlap(spec: &wire::ServiceSpec) -> bool {
     let Some(task) = &spec.task else { return false };
     let Some(container) = &task.container else { return false };
-    container.mounts.iter().all(|mount| mount.read_only || mount.kind() == Kind::Tmpfs)
+    // An image's volume makes its slot fall back to stop-first once it is written.
+    let mut mounts = container.mounts.iter().filter(|mount| mount.anonymous_origin() != Some(FROM_IMAGE));
+    mounts.all(|mount| mount.read_only || mount.kind() == Kind::Tmpfs)
         && container.confinement.as_ref().is_none_or(|it| it.mac_address.is_empty())
         && task.attachments.iter().all(|attachment| attachment.ipv4_address.is_empty())
         && spec.ports.iter().all(|port| port.mode() != published_port::Mode::Host)

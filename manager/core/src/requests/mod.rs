@@ -33,6 +33,7 @@ mod reservations;
 mod route;
 pub mod service;
 pub mod stack;
+mod stack_anonymous_volumes;
 mod stack_kept;
 mod stack_kernel_options;
 mod stack_payloads;

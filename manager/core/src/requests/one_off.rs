@@ -8,8 +8,8 @@ use crate::{
 };
 use proto::{
     model::{
-        ContainerSpec, JobConfig, MountKind, Name, NodeId, Probe, ProbeKind, RestartCondition, Service,
-        ServiceId, ServiceMode, ServiceSpec, SlotKey, TaskSpec, TaskState, Template, TemplateField,
+        ContainerSpec, JobConfig, Mount, MountKind, Name, NodeId, Probe, ProbeKind, RestartCondition,
+        Service, ServiceId, ServiceMode, ServiceSpec, SlotKey, TaskSpec, TaskState, Template, TemplateField,
         cluster::RELEASES_LEVEL, job::ONE_OFF_LABEL, name::NAME_CHARS_MAX, stack::STACK_LABEL,
     },
     wire::RunServiceRequest,
@@ -39,6 +39,8 @@ pub fn spec(
     }
     let mut task = source.spec.task.clone();
     remove_serving_options(&mut task);
+    // As with `docker compose run`, the job has its own anonymous volumes.
+    task.container.mounts = task.container.mounts.into_iter().map(Mount::per_task).collect();
     let (slot, node) = data_location(state, source);
     fill_templates(&mut task.container, source, slot);
     if let Some(node) = node {

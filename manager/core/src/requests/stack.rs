@@ -4,7 +4,7 @@ use super::{
     autoscale, network, node_support,
     route::Claims,
     service::{self, ServiceError},
-    stack_kept, stack_kernel_options, stack_payloads,
+    stack_anonymous_volumes, stack_kept, stack_kernel_options, stack_payloads,
 };
 use crate::{
     queries::{conditions, dependencies::is_step, slots::with_failed_slots_reset},
@@ -454,7 +454,12 @@ impl Work {
         // Tasks replaced by force are not to be replaced again.
         spec.task.force_update = present.spec.task.force_update.wrapping_add(reruns.into());
         let is_recorded = self.scratch.stack_named(stack).is_some_and(|it| it.records_kernel_options);
+        stack_anonymous_volumes::inherit(&mut spec, &present.spec);
+        let mounts = stack_anonymous_volumes::defer_adoptions(&mut spec, &present.spec);
         stack_kernel_options::defer(&mut spec, &present, former.filter(|_| is_recorded));
+        if spec.needs_new_tasks(&present.spec) {
+            spec.task.container.mounts = mounts;
+        }
         // Docker has it that asking again resumes.
         let paused = [RolloutState::Paused, RolloutState::RollbackPaused];
         let is_paused = present.rollout.as_ref().is_some_and(|rollout| paused.contains(&rollout.state));

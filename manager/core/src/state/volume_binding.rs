@@ -7,6 +7,7 @@ use super::{
     Event, ObjectId, State,
     apply::put,
     derived::{
+        anonymous_volumes::is_dispensable,
         claims::{is_host_path, mounted_name},
         nodes::is_available,
         tasks::is_live,
@@ -62,12 +63,24 @@ impl State {
         self.claims(spec).filter(|claim| claim.binds).filter_map(move |claim| {
             let key = VolumeBindingKey { service: spec.name.clone(), slot, volume: claim.source.to_owned() };
             let node = self.homes.get(&key)?.node;
+            if is_dispensable(self, spec, slot, claim.source, node) {
+                return None;
+            }
             let is_local = || {
                 let copy = key.name().and_then(|name| self.volume(&name, node));
                 self.probes_paths(node) && copy.is_none_or(|copy| copy.contents != Contents::External)
             };
             (!claim.is_on_host() || is_local()).then_some((claim.source, node))
         })
+    }
+
+    /// Returns the node of a binding that [`State::homes_of`] omits, because the slot may run without that anonymous volume.
+    pub(crate) fn dispensable_home(&self, spec: &ServiceSpec, slot: SlotKey, source: &str) -> Option<NodeId> {
+        let key = VolumeBindingKey { service: spec.name.clone(), slot, volume: source.to_owned() };
+        self.homes
+            .get(&key)
+            .map(|home| home.node)
+            .filter(|&node| is_dispensable(self, spec, slot, source, node))
     }
 
     /// Returns the slots that are bound to a copy, including those of removed services.

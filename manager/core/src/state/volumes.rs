@@ -144,6 +144,9 @@ impl State {
             if record.owner == Owner::None && stack_of(&task.spec.labels).is_some() {
                 record.owner = owner_of_new_copy(self, &name, Some(&task.spec));
             }
+            // Counting an unwritten anonymous volume as data would turn an update in progress into stop-first.
+            let stays_unwritten = self.dispensable_home(&task.spec, task.slot, source) == Some(node.id)
+                && tasks_on_copy(self, &name, node.id).any(|other| other.id != task.id && runs(self, other));
             let is_device = self.claims(&task.spec).any(|claim| claim.source == source && claim.is_device);
             if is_device && record.storage == Storage::Named {
                 record.storage = Storage::HostDirectory;
@@ -152,7 +155,7 @@ impl State {
                 && matches!(&mount.kind, MountKind::Volume { options, .. } if options.is_elsewhere())
             {
                 record.contents = Contents::External;
-            } else if record.contents == Contents::Empty && !mount.read_only {
+            } else if record.contents == Contents::Empty && !mount.read_only && !stays_unwritten {
                 (record.contents, record.is_observed) = (Contents::Data, false);
             }
             if task.status.running_at.is_some() {

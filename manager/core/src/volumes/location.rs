@@ -3,7 +3,7 @@
 //! A slot that has run returns to the copies that it is bound to. Any other task looks for an existing copy of each claim, and
 //! for the services that it shares one with. The user's view of these rules is in `docs/guides/volumes.md`.
 
-use super::{Sharing, sharing::must_spread};
+use super::{Sharing, pending_adoption, sharing::must_spread};
 use crate::{
     queries::{
         backups::{is_restorable, set_of},
@@ -81,12 +81,22 @@ pub(crate) fn locate<'a>(
         let search = Search { sharing, spec, name: &name };
         location.require(state, &name, search.sources(|copy| copy.contents != Contents::Empty))?;
     }
+    if location.required.is_none()
+        && let Some((source, node)) = pending_adoption(state, spec, slot)
+    {
+        location.require(state, &shown(source, &spec.name, slot), [node].into())?;
+    }
     // A binding wins over the claims that were added since: waiting would stop a service that has its data.
     if location.required.is_some() || !state.records_volumes() {
         return Ok(location);
     }
     let mut abandoned = Nodes::new();
     for claim in claims(spec) {
+        // A container may have written to it since the node's last report.
+        if let Some(node) = state.dispensable_home(spec, slot, claim.source) {
+            location.preferred.push([node].into());
+            continue;
+        }
         let Some(name) = mounted_name(claim.source, &spec.name, slot) else { continue };
         let search = Search { sharing, spec, name: &name };
         location.require(state, &name, search.required(claim)?)?;
@@ -96,7 +106,9 @@ pub(crate) fn locate<'a>(
     }
     location.group = sharing.group(spec);
     for member in location.group.clone() {
-        for claim in claims(member) {
+        for claim in claims(member)
+            .filter(|it| state.dispensable_home(member, first_slot(member), it.source).is_none())
+        {
             let Some(name) = mounted_name(claim.source, &member.name, first_slot(member)) else { continue };
             let mut nodes = Search { sharing, spec: member, name: &name }.required(claim).unwrap_or_default();
             nodes.retain(|node| is_eligible(state, spec, *node) && !abandoned.contains(node));

@@ -8,10 +8,12 @@
 //! | [`project_paths`] | which volume or host path holds a path of a stack's project |
 //! | `sharing` | which services share data, and can run together |
 //! | `location` | the nodes on which a task finds its data |
+//! | `anonymous` | adopted anonymous volumes, and those that a task has left behind |
 //! | `usage` | who uses a copy; adopting and forgetting one |
 //! | `removal` | which copies may be removed, alone or with their stack |
 //! | `warnings` | what a deployment reports about its data |
 
+mod anonymous;
 mod location;
 mod observation;
 pub mod project_paths;
@@ -22,6 +24,7 @@ mod tests;
 mod usage;
 mod warnings;
 
+pub(crate) use anonymous::{is_left_behind, pending_adoption};
 pub(crate) use location::{Location, Nodes, is_settled, locate, stand_ins};
 pub use observation::{Observation, observe};
 pub(crate) use removal::check_unneeded;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::endpoint::{Access, Endpoint};
 use super::registry::{Registry, Source};
 use super::{PullError, PullOptions};
-use crate::rules::config;
+use crate::rules::config::{self, ImageConfig};
 use crate::rules::digest::Digest;
 use crate::rules::document::{self, ContentKind, Descriptor, Document, DocumentError};
 use crate::rules::platform::Platform;
@@ -48,22 +48,19 @@ pub async fn look_up_news(
     Ok(Some(found).filter(|found| found.pinned.digest() != known))
 }
 
-/// Returns the exposed ports of an image without pulling its layers; for an index, those of its first Linux image.
-pub async fn look_up_ports(
-    reference: &Reference,
-    options: &PullOptions,
-) -> Result<BTreeSet<String>, PullError> {
+/// Returns the config of an image without pulling its layers; for an index, that of its first Linux image.
+pub async fn look_up_config(reference: &Reference, options: &PullOptions) -> Result<ImageConfig, PullError> {
     let registry = Registry::of(reference, &options.for_lookup());
     let unusable = |source| PullError::Document { reference: Box::new(reference.clone()), source };
     let mut digest = None;
     for _ in 0..=document::MAX_NESTING {
         match document::parse(&registry.manifest(digest).await?).map_err(unusable)? {
             Document::Manifest(manifest) => {
-                return Ok(declared_ports(&read_config(&registry, reference, &manifest.config).await?));
+                return Ok(declared_config(&read_config(&registry, reference, &manifest.config).await?));
             }
             Document::Index(variants) => {
                 let linux = variants.iter().find(|it| it.platform.as_ref().is_none_or(|it| it.os == "linux"));
-                let Some(linux) = linux else { return Ok(BTreeSet::new()) };
+                let Some(linux) = linux else { return Ok(ImageConfig::default()) };
                 digest = Some(linux.digest);
             }
         }
@@ -71,9 +68,9 @@ pub async fn look_up_ports(
     Err(unusable(DocumentError::Nested))
 }
 
-/// Returns the exposed ports in an image's config, as `PORT/PROTOCOL`. An invalid config has none.
-pub fn declared_ports(config: &[u8]) -> BTreeSet<String> {
-    config::parse(config).map(|parsed| parsed.config.exposed_ports).unwrap_or_default()
+/// Parses an image's config. An invalid one declares nothing.
+pub fn declared_config(config: &[u8]) -> ImageConfig {
+    config::parse(config).map(|parsed| parsed.config).unwrap_or_default()
 }
 
 /// Gets the config of a plugin, which says what it asks of its node, and nothing else of it.

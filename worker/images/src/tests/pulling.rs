@@ -11,7 +11,7 @@ use super::archives::{Layer, Packing, TestImage, descriptor, foreign, index, var
 use super::registry::{Lie, Registry};
 use crate::{
     BasicAuth, Digest, ImageStore, LayerState, Platform, PullError, PullNames, PullOptions, PullProgress,
-    Reference, RetryPolicy, list_tags, look_up, look_up_news, look_up_ports,
+    Reference, RetryPolicy, list_tags, look_up, look_up_config, look_up_news,
 };
 
 async fn store() -> (TempDir, ImageStore) {
@@ -365,8 +365,8 @@ async fn exposed_ports_are_read_through_an_index_without_any_layer() {
         "1",
         index(&[variant(&attestation, &unknown), variant(&app, &Platform::of_this_node())]),
     );
-    let ports = look_up_ports(&registry.reference("team/app:1"), &anonymous()).await.unwrap();
-    assert_eq!(ports, ["80/tcp".to_owned()].into());
+    let config = look_up_config(&registry.reference("team/app:1"), &anonymous()).await.unwrap();
+    assert_eq!(config.exposed_ports, ["80/tcp".to_owned()].into());
     assert_eq!(registry.requests_for_blobs(), 1, "only the config");
 }
 

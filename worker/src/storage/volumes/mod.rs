@@ -11,6 +11,7 @@
 //! <data>/volumes/<name>/.removing      its content on the way out; with a `volume.json` somebody may need it yet
 //! <data>/volumes/<name>/.removed       present from its removal until a service task mounts the name again
 //! <data>/volumes/<name>/.standalone    present until a service task mounts the volume
+//! <data>/volumes/<name>/.unwritten     the fingerprint of a kept anonymous volume with only its image's files
 //! <data>/task-volumes/<task>/<n>/_data an anonymous volume of a service task, removed with the task
 //! ```
 //!
@@ -27,6 +28,7 @@ mod filling;
 mod host_directories;
 mod image_root;
 mod import_mark;
+mod kept_anonymous;
 mod local;
 mod named;
 mod project_files;
@@ -36,6 +38,7 @@ mod report;
 mod shared;
 mod standalone_mark;
 mod transfer;
+mod unwritten;
 
 pub use anonymous::KeepError;
 pub use copies::{StepContext, VolumeCopies, VolumeStepError};
@@ -53,7 +56,7 @@ use device::AddressError;
 use filling::{Unfilled, fill, fill_existing, fill_shared};
 use image_root::ImageRootError;
 use import_mark::ImportMark;
-use proto::model::{TaskId, VolumeDevice, VolumeOptions, VolumePlugin};
+use proto::model::{TaskId, VolumeDevice, VolumeOptions, VolumePlugin, anonymous_volumes::KEPT_LABEL};
 use record::Record;
 use shared::Destination;
 use std::{
@@ -259,8 +262,13 @@ impl Volumes {
             let failed = |source| VolumeError::Make { name: name.into(), path: dir.clone(), source };
             standalone_mark::clear(&dir).and_then(|()| removal_mark::clear(&dir)).map_err(failed)?;
         }
+        let is_unwritten = options.labels.contains_key(KEPT_LABEL)
+            && (is_new || local::is_empty(&volume.data).unwrap_or(false));
         if volume.plugin.is_none() && !options.no_copy {
             fill_existing((&dir, name), &volume, options.subpath.as_deref(), origin)?;
+        }
+        if is_unwritten {
+            unwritten::mark(&dir, origin);
         }
         Ok(volume)
     }

@@ -2,6 +2,7 @@
 
 use super::{
     DATA, REMOVING, Volumes, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, local, record::Record,
+    unwritten,
 };
 use proto::{
     model::{mount_options::ANONYMOUS_LABEL, stack::stack_of},
@@ -22,7 +23,9 @@ impl Volumes {
             return Ok(Vec::new());
         }
         let entries = fs::read_dir(&self.named)?;
-        entries.filter_map(|entry| entry.map(|entry| report(&entry.path())).transpose()).collect()
+        let reports: io::Result<Vec<VolumeReport>> =
+            entries.filter_map(|entry| entry.map(|entry| report(&entry.path())).transpose()).collect();
+        Ok(unwritten::report_as_empty(&self.named, reports?))
     }
 
     /// Measures the reported volumes that keep their data here. Blocking, and slow.

@@ -7,7 +7,7 @@ mod convert;
 #[cfg(test)]
 mod tests;
 
-use super::{deploy, diff, images, left_over, project::Read, release};
+use super::{anonymous_volumes, deploy, diff, images, left_over, project::Read, release};
 use crate::{
     client::Client, commands::cluster_support, error::CliError, output::stack_changes,
     parse::choice::ResolveImage,
@@ -83,6 +83,9 @@ async fn apply(
     let pinned =
         images::pin(client, read, spec, ResolveImage::Always, &HashMap::new(), BTreeSet::new()).await?;
     let reconciled = read.reconcile(client, spec, &pinned.services).await?;
+    warnings.extend(
+        anonymous_volumes::keep(client, &mut request, &pinned.services, ResolveImage::Always, false).await?,
+    );
     let dropped = read.drop_rejected(client, &mut request, &pinned.services).await;
     for report in [&read.report, &reconciled, &dropped] {
         warnings.extend(report.warnings().iter().map(ToString::to_string));

@@ -2,6 +2,7 @@
 //!
 //! A change to one that `apply` uses needs a new feature level.
 
+pub(crate) mod anonymous_volumes;
 pub mod claims;
 pub mod edge_service;
 pub(crate) mod health_grace;

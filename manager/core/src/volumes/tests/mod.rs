@@ -1,5 +1,6 @@
 //! Placement by data, on a cluster of three nodes.
 
+mod anonymous_volumes;
 mod host_paths;
 mod named;
 mod records;

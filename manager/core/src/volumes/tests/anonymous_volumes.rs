@@ -1,0 +1,87 @@
+//! Kept anonymous volumes.
+
+use super::*;
+use crate::testing::stack;
+use proto::model::{
+    RolloutOrder, SlotKey, VolumeOptions,
+    anonymous_volumes::{ADOPTED_LABEL, FROM_IMAGE, KEPT_LABEL, in_first_slot, source},
+};
+
+fn site(labels: &[&str]) -> ServiceBuilder {
+    let labels = labels.iter().map(|label| ((*label).to_owned(), FROM_IMAGE.to_owned())).collect();
+    let options = VolumeOptions { labels, ..Default::default() };
+    service("site").mount(MountKind::Volume { name: Some(source("site", "/data", 1)), options })
+}
+
+fn volume_name() -> String {
+    in_first_slot(&source("site", "/data", 1))
+}
+
+/// Starts the service, and has its node report the volume. Returns that node too.
+fn running(labels: &[&str], contents: Contents) -> (TestHarness, ServiceId, u128) {
+    let mut harness = cluster();
+    let site = harness.start(site(labels));
+    let home = harness.nodes_of(site)[0];
+    harness.observe(home, [found(&volume_name(), contents)]);
+    (harness, site, home)
+}
+
+#[test]
+fn an_anonymous_volume_holds_its_task_only_once_it_is_written() {
+    for (contents, holds) in [(Contents::Empty, false), (Contents::Data, true)] {
+        let (mut harness, site, home) = running(&[KEPT_LABEL], contents);
+        let order = crate::orchestrator::order_in(
+            &harness.state,
+            &harness.service(site),
+            SlotKey::Replica(1),
+            RolloutOrder::StartFirst,
+        );
+        assert_eq!(order == RolloutOrder::StopFirst, holds);
+        harness.evacuate(home);
+        assert_eq!(harness.nodes_of(site) == [0], holds);
+    }
+}
+
+#[test]
+fn a_task_returns_to_an_anonymous_volume_that_was_last_seen_unwritten() {
+    let (mut harness, site, home) = running(&[KEPT_LABEL], Contents::Empty);
+    harness.start(service("load").replicas(3).constraint(&format!("node.hostname==node-{home}")));
+    harness.update_image(site, "site:2");
+    harness.settle();
+    assert_eq!(harness.nodes_of(site), [home]);
+}
+
+#[test]
+fn a_write_that_is_reported_after_the_task_has_moved_counts_as_left_behind() {
+    let (mut harness, _, home) = running(&[KEPT_LABEL], Contents::Empty);
+    harness.evacuate(home);
+    harness.observe(home, [found(&volume_name(), Contents::Data)]);
+    let left = harness.state.volumes().filter(|copy| is_left_behind(&harness.state, copy));
+    assert_eq!(left.map(|copy| copy.node).collect::<Vec<_>>(), [id(home)]);
+}
+
+#[test]
+fn only_an_adopted_volume_is_given_up_with_its_node() {
+    for (labels, waits) in [(&[KEPT_LABEL][..], true), (&[KEPT_LABEL, ADOPTED_LABEL][..], false)] {
+        let (mut harness, site, home) = running(labels, Contents::Data);
+        harness.retire(home);
+        assert_eq!(harness.nodes_of(site) == [0], waits);
+    }
+}
+
+#[test]
+fn an_adoption_waits_for_a_change_stays_on_the_node_and_survives_a_rollback() {
+    let deploy = |harness: &mut TestHarness, site: ServiceBuilder| {
+        harness.deploy(stack("blog").service(site), false).unwrap();
+        harness.settle();
+        harness.live(harness.state.service_named(&"site".parse().unwrap()).unwrap().id).remove(0)
+    };
+    let (mut harness, adopting) = (cluster(), || site(&[KEPT_LABEL, ADOPTED_LABEL]));
+    let first = deploy(&mut harness, service("site"));
+    harness.start(service("load").replicas(3).constraint(&format!("node.id=={}", first.node.unwrap())));
+    assert_eq!(deploy(&mut harness, adopting()).id, first.id);
+    for spec in [adopting().image("site:2"), service("site")] {
+        let task = deploy(&mut harness, spec);
+        assert_eq!((task.node, task.spec.task.container.mounts.len()), (first.node, 1));
+    }
+}

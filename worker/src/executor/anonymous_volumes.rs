@@ -1,0 +1,64 @@
+//! Updates a task's kept anonymous volumes when it starts. During its preparation, its predecessor may still write to them.
+
+use super::{mounts::with_declared, node::Node};
+use crate::blocking::blocking;
+use proto::model::{Mount, Task, anonymous_volumes::is_same_target};
+use std::{io, sync::Arc};
+use worker_core::{own_task::is_own, templates};
+
+/// A failure to update the volume at a mount target.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot update the anonymous volume at `{target}`")]
+pub(super) struct UpdateError {
+    target: String,
+    source: io::Error,
+}
+
+/// Updates all kept anonymous volumes of a prepared task.
+pub(super) async fn update(node: &Arc<Node>, task: Option<&Task>) -> Result<(), UpdateError> {
+    let has_any =
+        |task: &&Task| task.spec.task.container.mounts.iter().any(|it| it.kept_anonymous().is_some());
+    let Some(task) = task.filter(has_any).filter(|task| !is_own(task)) else { return Ok(()) };
+    // The preparation has rejected invalid templates.
+    let expanded = templates::fill(task, &node.description).ok().flatten();
+    for mount in &expanded.as_ref().unwrap_or(&*task.spec).task.container.mounts {
+        let Some(name) = mount.kept_anonymous() else { continue };
+        let failed = |source| UpdateError { target: mount.target.clone(), source };
+        if mount.is_adopted() {
+            adopt(node, task, mount, name).await.map_err(failed)?;
+        }
+    }
+    Ok(())
+}
+
+/// Takes over the volume of the slot's last task that had its own, if that task is still on this node.
+async fn adopt(node: &Arc<Node>, task: &Task, mount: &Mount, name: &str) -> io::Result<()> {
+    let ledger = node.ledger.clone();
+    let tasks = blocking(move || ledger.tasks()).await.map_err(io::Error::other)?;
+    let Some(previous) = predecessor(&tasks, task, &mount.target) else { return Ok(()) };
+    let Some(image) = node.image_cache.get(&node.images, previous.id).await else { return Ok(()) };
+    let mounts =
+        with_declared(&previous.spec.task.container.mounts, &image.pinned.config).unwrap_or_default();
+    let Some(index) = mounts.iter().position(|it| is_same_target(&it.target, &mount.target)) else {
+        return Ok(());
+    };
+    if !previous.status.state.is_terminal() {
+        return Err(io::Error::other(format!(
+            "task {} still uses it: wait until that has stopped",
+            previous.id
+        )));
+    }
+    let (volumes, volume) = (node.volumes.clone(), name.to_owned());
+    let from = volumes.data_path(previous.id, index, None);
+    blocking(move || volumes.adopt_task_volume(&volume, &from)).await?;
+    Ok(())
+}
+
+fn predecessor<'a>(tasks: &'a [Task], task: &Task, target: &str) -> Option<&'a Task> {
+    let keeps = |mount: &Mount| mount.kept_anonymous().is_some() && is_same_target(&mount.target, target);
+    tasks
+        .iter()
+        .filter(|it| (it.service, it.slot) == (task.service, task.slot))
+        .filter(|it| !it.spec.task.container.mounts.iter().any(keeps))
+        .max_by_key(|it| (it.created_at, it.id))
+}

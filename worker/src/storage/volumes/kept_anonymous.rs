@@ -1,0 +1,52 @@
+//! Changes the contents of a kept anonymous volume before its task starts. All functions block.
+
+use super::{DATA, MAKING, Volumes, copy, locked, sync, unwritten};
+use std::{fs, io, path::Path};
+use worker_files::remove_tree;
+
+impl Volumes {
+    /// Moves the data directory of an exited task's volume into a named one, unless that has data. Returns whether it did.
+    pub(crate) fn adopt_task_volume(&self, name: &str, from: &Path) -> io::Result<bool> {
+        let dir = self.named.join(name);
+        let _lock = locked(&dir)?;
+        if !from.is_dir() || !unwritten::is_unwritten(&dir, None) {
+            return Ok(false);
+        }
+        // After a crash, the next task fills the volume again and repeats this.
+        let (data, making) = (dir.join(DATA), dir.join(MAKING));
+        remove_tree(&making)?;
+        fs::rename(&data, &making)?;
+        fs::create_dir(&data)?;
+        remove_tree(&making)?;
+        match fs::rename(from, &data) {
+            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+                fs::create_dir(&making)?;
+                copy::tree(from, &making).map_err(io::Error::other)?;
+                sync(&making)?;
+                fs::rename(&making, &data)?;
+            }
+            renamed => renamed?,
+        }
+        sync(&dir)?;
+        remove_tree(from).map(|()| true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_adoption_never_replaces_data() {
+        let dir = tempfile::tempdir().unwrap();
+        let (volumes, from) = (Volumes::new(dir.path()), dir.path().join("task"));
+        let data = volumes.directory_of("kept").join(DATA);
+        fs::create_dir_all(&data).unwrap();
+        for (rows, adopts) in [("first", true), ("second", false)] {
+            fs::create_dir(&from).unwrap();
+            fs::write(from.join("rows"), rows).unwrap();
+            assert_eq!(volumes.adopt_task_volume("kept", &from).unwrap(), adopts);
+            assert_eq!(fs::read_to_string(data.join("rows")).unwrap(), "first");
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Detects whether a kept anonymous volume still has only the files of its image. In doubt, it has data. All functions block.
+//!
+//! The mark `<volume>/.unwritten` has a fingerprint of the files' metadata, so a check reads no contents. Directories, owners and
+//! modes do not count, because nested mounts and entrypoints change them.
+
+use super::{
+    DATA, Origin,
+    image_root::{self, by_descriptor},
+};
+use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
+use proto::wire::{DataContents, VolumeReport};
+use serde::{Deserialize, Serialize};
+use std::{
+    fs::{self, File},
+    os::unix::{ffi::OsStrExt, fs::MetadataExt},
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+use tracing::warn;
+
+const FILE: &str = ".unwritten";
+/// The time for all checks of one report, which is half of the report's timeout.
+const REPORT_BUDGET: Duration = Duration::from_secs(1);
+
+/// Sums over the files and symlinks of a tree. This is a stored format.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Fingerprint {
+    count: u64,
+    /// Of the hashes of path and size.
+    sizes: u64,
+    /// Of the hashes of path and modification time.
+    times: u64,
+}
+
+/// Marks a volume that was just filled, unless a running container has made it differ from the image meanwhile.
+pub(super) fn mark(volume: &Path, origin: Origin) {
+    let read = |dir: &Path| fingerprint(dir, u64::MAX, None);
+    let Ok(image) = image_root::within(origin.layers, origin.target, read) else { return };
+    let image = image.flatten().unwrap_or_default();
+    if let Some(own) = read(&volume.join(DATA)).filter(|own| own.sizes == image.sizes)
+        && let Err(error) = fs::write(volume.join(FILE), serde_json::to_vec(&own).unwrap_or_default())
+    {
+        warn!(path = %volume.display(), %error, "cannot mark volume as unwritten");
+    }
+}
+
+/// Returns whether a volume has the files that it had when it was marked; without a mark, whether it has none.
+pub(super) fn is_unwritten(volume: &Path, deadline: Option<Instant>) -> bool {
+    let bytes = fs::read(volume.join(FILE)).unwrap_or_default();
+    let marked: Fingerprint = serde_json::from_slice(&bytes).unwrap_or_default();
+    fingerprint(&volume.join(DATA), marked.count, deadline) == Some(marked)
+}
+
+/// Reports the unwritten volumes as empty, so that they hold no task. `dir` contains all named volumes.
+pub(super) fn report_as_empty(dir: &Path, mut reports: Vec<VolumeReport>) -> Vec<VolumeReport> {
+    let deadline = Instant::now() + REPORT_BUDGET;
+    for report in reports.iter_mut().filter(|it| it.contents() == DataContents::Data) {
+        let volume = dir.join(&report.name);
+        if volume.join(FILE).exists() && is_unwritten(&volume, Some(deadline)) {
+            report.set_contents(DataContents::Empty);
+        }
+    }
+    reports
+}
+
+/// Returns `None` after an error or beyond a limit. It follows no symlink, even if a container is changing the tree.
+fn fingerprint(dir: &Path, count_max: u64, deadline: Option<Instant>) -> Option<Fingerprint> {
+    let root = File::open(dir).ok()?;
+    let (mut sums, mut pending) = (Fingerprint::default(), vec![PathBuf::from(".")]);
+    while let Some(parent) = pending.pop() {
+        let how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_CLOEXEC);
+        let how = how.resolve(ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_SYMLINKS);
+        let directory = openat2(&root, parent.as_path(), how).ok()?;
+        for entry in fs::read_dir(by_descriptor(&directory)).ok()? {
+            let entry = entry.ok()?;
+            let (path, metadata) = (parent.join(entry.file_name()), entry.metadata().ok()?);
+            if metadata.is_dir() {
+                pending.push(path);
+            } else if metadata.is_file() || metadata.is_symlink() {
+                let modified =
+                    i128::from(metadata.mtime()) * 1_000_000_000 + i128::from(metadata.mtime_nsec());
+                sums.count += 1;
+                sums.sizes = sums.sizes.wrapping_add(hash(&path, metadata.len().into()));
+                sums.times = sums.times.wrapping_add(hash(&path, modified));
+            }
+            if sums.count > count_max || deadline.is_some_and(|deadline| Instant::now() > deadline) {
+                return None;
+            }
+        }
+    }
+    Some(sums)
+}
+
+/// FNV-1a, because the standard library's hash may change between versions.
+fn hash(path: &Path, number: i128) -> u64 {
+    let bytes = path.as_os_str().as_bytes().iter().copied().chain(number.to_le_bytes());
+    bytes
+        .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::SystemTime;
+
+    #[test]
+    fn a_write_of_the_same_size_counts_and_a_new_directory_does_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join(DATA);
+        fs::create_dir(&data).unwrap();
+        let file = File::create(data.join("code")).unwrap();
+        assert!(!is_unwritten(dir.path(), None));
+        let marked = fingerprint(&data, 1, None).unwrap();
+        fs::write(dir.path().join(FILE), serde_json::to_vec(&marked).unwrap()).unwrap();
+        fs::create_dir(data.join("mount-point")).unwrap();
+        assert!(is_unwritten(dir.path(), None));
+        file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        assert!(!is_unwritten(dir.path(), None));
+    }
+}
