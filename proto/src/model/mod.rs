@@ -87,6 +87,7 @@ pub mod tmpfs_options;
 pub mod ulimit;
 pub mod user;
 pub mod volume_backup;
+pub mod writers;
 
 pub use address_pools::AddressPools;
 pub use affinity::{Affinity, AffinityTo, TasksOf};

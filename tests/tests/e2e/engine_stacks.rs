@@ -70,3 +70,49 @@ fn a_stack_has_container_names_links_fixed_addresses_and_shared_volumes() -> Res
     cluster.shoal(&["stack", "rm", "shop"])?;
     cluster.finish()
 }
+
+const GIT: &str = r#"
+services:
+  db:
+    image: test:1
+    pull_policy: never
+    stop_signal: SIGKILL
+    command: [sh, -c, "echo task >> /data/index.html; exec httpd -f -h /data"]
+    ports: ["8080:80"]
+    volumes: ["data:/data"]
+volumes: {data: {}}
+"#;
+
+#[test]
+fn a_stack_never_writes_beside_its_compose_project() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    let file = cluster.dir().join("compose.yaml").display().to_string();
+    let shoal = |line: &str| cluster.shoal(&line.split(' ').collect::<Vec<_>>());
+    let project = "--label com.docker.compose.project=git";
+    let run = "run -d --stop-signal SIGKILL -v git_data:/data";
+    let network = r#"{"Name": "git_default", "Labels": {"com.docker.compose.project": "git"}}"#;
+    cluster.ask_docker("m1", "POST /networks/create", network)?;
+    shoal(&format!(
+        "{run} --name git-db-1 {project} --label com.docker.compose.service=db --restart always \
+         --network git_default -p 8080:80 test:1 httpd -f -h /data"
+    ))?;
+    cluster.shoal(&["exec", "git-db-1", "sh", "-c", "echo compose > /data/index.html"])?;
+
+    fs::write(&file, GIT)?;
+    let error = cluster.refused(&["stack", "deploy", "-c", &file, "git"])?;
+    ensure!(error.contains("container git-db-1") && error.contains("volume git_data"), "{error}");
+
+    shoal("rm -f git-db-1")?;
+    shoal("network rm git_default")?;
+    cluster.shoal(&["stack", "deploy", "-c", &file, "git"])?;
+    assert_eq!(shoal("exec git_db.1 busybox cat /data/index.html")?.trim(), "compose\ntask");
+
+    // Only a service's first start is checked.
+    shoal(&format!("{run} --name backup test:1 sleep 1000"))?;
+    cluster.shoal(&["stack", "deploy", "-c", &file, "git"])?;
+    shoal("service update -q --force git_db")?;
+    shoal("rm -f backup")?;
+    shoal("stack rm git")?;
+    cluster.finish()
+}

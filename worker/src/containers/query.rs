@@ -3,7 +3,7 @@
 use super::{Containers, refusal, volume};
 use crate::{
     blocking::blocking,
-    executor::Node,
+    executor::{Node, container_writers},
     load::{path_check, probe_signals},
     storage::{host_paths, probe_threads::ProbeThreads, volumes::NamedVolume},
 };
@@ -55,6 +55,10 @@ impl Containers {
         if let Some(project) = query.project {
             let volumes = self.0.node.volumes.clone();
             result.project = Some(blocking(move || super::project_query::run(&volumes, project)).await);
+        }
+        if let Some(writers) = query.writers {
+            let found = container_writers::find(&self.0.node, writers).await;
+            result.writers = found.map_err(|error| refusal(full_chain(&error)))?;
         }
         if !query.service_id.is_empty() {
             result.counters = Some(self.counters(&query.service_id, query.task_ids).await);

@@ -6,6 +6,7 @@ mod bind_sources;
 pub(crate) mod connection;
 mod connections;
 mod container_inputs;
+pub(crate) mod container_writers;
 pub(crate) mod credentials;
 pub(crate) mod devices;
 pub(crate) mod disk_limits;

@@ -3,6 +3,7 @@
 use super::{
     anonymous_volumes,
     connections::{until_drained, until_listening},
+    container_writers,
     last_lines::last_lines,
     node::Node,
     oom,
@@ -257,6 +258,12 @@ impl TaskRunner {
         // A daemon that is killed would forget that this container was to be started, and start it again.
         if let Err(error) = self.node.ledger.check_durable() {
             return self.fail("cannot start task", &error).await;
+        }
+        if let Some(task) = &self.task {
+            let checked = container_writers::check_first_start(&self.node, task).await;
+            if let Err(error) = checked {
+                return self.fail("cannot start task", &error).await;
+            }
         }
         let updated = anonymous_volumes::update(&self.node, self.task.as_deref()).await;
         if let Err(error) = updated {

@@ -1,6 +1,7 @@
 //! The node's storage: volumes, volume plugins and disk pressure.
 
 pub(crate) mod disks;
+pub(crate) mod dockerd;
 pub(crate) mod host_paths;
 pub(crate) mod plugins;
 pub(crate) mod probe_threads;

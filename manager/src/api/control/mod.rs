@@ -3,6 +3,7 @@
 mod addresses;
 mod clusters;
 mod connections;
+mod container_writers;
 mod events;
 mod explain;
 mod image_access;

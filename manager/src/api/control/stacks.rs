@@ -1,7 +1,8 @@
 //! Stacks: everything of one asked for, and answered, at once.
 
 use super::{
-    ControlService, addresses, image_access::requested_image, releases, services, stack_payloads, validation,
+    ControlService, addresses, container_writers, image_access::requested_image, releases, services,
+    stack_payloads, validation,
 };
 use crate::{
     clock::{Clock, RandomIds},
@@ -77,7 +78,7 @@ impl ControlService {
                 .map_err(|error| Status::invalid_argument(format!("x-backup of volume {volume}: {error}")))?;
             policies.insert(volume, policy);
         }
-        let (mut unprobed, mut admission) = (None, None);
+        let (mut unprobed, mut admission, mut writers) = (None, None, None);
         loop {
             let state = self.state().await?;
             let mut spec = checked(&state, wanted.clone(), &networks, &payloads)?;
@@ -141,6 +142,13 @@ impl ControlService {
             if let Some(author) = self.store.author() {
                 author.sign(&state, vec![applied.transaction.clone()]).map_err(of_stack_denial)?;
             }
+            // This follows the authorization, because the result reveals which host paths containers mount.
+            let queries = container_writers::queries(&state, &applied.state, &name, &names);
+            if writers.is_none() && !queries.is_empty() {
+                writers = Some(self.check_container_writers(&state, &name, queries).await?);
+                continue;
+            }
+            warnings.extend(writers.clone().unwrap_or_default());
             if dry_run {
                 // After a real deployment, the client lists them with the routes.
                 warnings.extend(manager_core::routes::warnings(&applied.state, &names));

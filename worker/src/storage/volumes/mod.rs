@@ -36,6 +36,7 @@ mod record;
 mod removal_mark;
 mod report;
 mod shared;
+mod sources;
 mod standalone_mark;
 mod transfer;
 mod unwritten;
