@@ -10,6 +10,7 @@ use crate::{
         image::{SaveError, SourceError},
         installer::InstallError,
         port_forward::ListenError,
+        stack::TakeoverError,
         swarm::UpgradeError,
     },
     connect::ConnectError,
@@ -78,6 +79,9 @@ pub enum CliError {
     /// `swarm upgrade` cannot start or continue.
     #[error(transparent)]
     Upgrade(#[from] UpgradeError),
+    /// A stack cannot replace its Compose project.
+    #[error(transparent)]
+    Takeover(#[from] TakeoverError),
     /// An image cannot be built.
     #[error(transparent)]
     Build(#[from] BuildError),

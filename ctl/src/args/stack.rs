@@ -103,6 +103,10 @@ pub struct DeployArgs {
     /// Give the services new anonymous volumes, filled from their images; the old ones remain for a rollback
     #[arg(long)]
     pub renew_anon_volumes: bool,
+    /// Take over the Compose project of the same name on this node, with its data; its containers start again if the first
+    /// release fails
+    #[arg(long, conflicts_with_all = ["ttl", "detach"])]
+    pub replace_containers: bool,
     /// Preview the changes, the tasks that would be replaced and their placement, without applying anything
     #[arg(long)]
     pub dry_run: bool,

@@ -34,6 +34,7 @@ mod schedule;
 mod service;
 mod spec;
 pub mod split_keys;
+pub mod takeover;
 
 pub use payloads::contents;
 pub use spec::{

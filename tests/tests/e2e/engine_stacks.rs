@@ -103,9 +103,17 @@ fn a_stack_never_writes_beside_its_compose_project() -> Result<()> {
     let error = cluster.refused(&["stack", "deploy", "-c", &file, "git"])?;
     ensure!(error.contains("container git-db-1") && error.contains("volume git_data"), "{error}");
 
-    shoal("rm -f git-db-1")?;
-    shoal("network rm git_default")?;
-    cluster.shoal(&["stack", "deploy", "-c", &file, "git"])?;
+    let replace = ["stack", "deploy", "--replace-containers", "-c", &file, "git"];
+    let once = GIT.replace("stop_signal: SIGKILL", "deploy: {restart_policy: {condition: none}}");
+    fs::write(&file, once.replace("echo task", "exit 1; echo task"))?;
+    let error = cluster.refused(&replace)?;
+    ensure!(error.contains("Restored the containers"), "{error}");
+    let state = shoal("inspect --format {{.State.Status}},{{.HostConfig.RestartPolicy.Name}} git-db-1")?;
+    assert_eq!(state.trim(), "running,always");
+
+    fs::write(&file, GIT)?;
+    cluster.shoal(&replace)?;
+    ensure!(!shoal("ps -a")?.contains("git-db-1"));
     assert_eq!(shoal("exec git_db.1 busybox cat /data/index.html")?.trim(), "compose\ntask");
 
     // Only a service's first start is checked.

@@ -5,6 +5,7 @@ use super::{
     build::{Overrides, Plan},
     converge::Wait,
     diff, images, left_over, project, project_files, release, rollback,
+    takeover::{Takeover, find_project},
 };
 use crate::{
     args::stack::DeployArgs,
@@ -26,14 +27,22 @@ use proto::{
 /// Builds a stack's images, applies its spec, and waits for it to converge.
 pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     let mut applied = ApplyStackResponse::default();
-    let result = match apply(session, &args).await {
+    let mut takeover: Option<Takeover> = None;
+    let mut result = match apply(session, &args, &mut takeover).await {
         Ok(None) => return Ok(()),
         Ok(Some((client, response))) => {
             applied = response;
-            follow(session, client, &args, &mut applied).await
+            let following = Box::pin(follow(session, client, &args, &mut applied));
+            match &mut takeover {
+                Some(takeover) => takeover.signals.guard(following).await,
+                None => following.await,
+            }
         }
         Err(error) => Err(error),
     };
+    if let Some(takeover) = takeover {
+        result = takeover.finish(session, result, applied.release.as_ref()).await;
+    }
     if args.format.is_none() {
         return result.map(drop);
     }
@@ -44,15 +53,20 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     Ok(printed?)
 }
 
-/// Builds and applies the stack, and prints the changes. Returns `None` after a dry run.
+/// Builds and applies the stack, and prints the changes. Returns `None` after a dry run. Sets `takeover` before it stops a
+/// container.
 async fn apply(
     session: &Session,
     args: &DeployArgs,
+    takeover: &mut Option<Takeover>,
 ) -> Result<Option<(Client, ApplyStackResponse)>, CliError> {
     let when = images::when(&args.resolve_image)?;
     let read = project::read(&args.project, args.stack.as_deref())?;
     let mut request = read.request(session, args.prune, args.dry_run)?;
     let client = session.client().await?;
+    let replaced =
+        if args.replace_containers { find_project(&client, &read.stack).await? } else { Vec::new() };
+    request.replaced_containers = replaced.iter().map(|container| container.id.clone()).collect();
     request.release = Some(release::options(&client, &args.release, &read.checkout.directory).await?);
     request.ttl_ms = args.ttl;
     cluster_support::require(&client, args.ttl.map(|_| STACK_TTL).as_slice()).await?;
@@ -92,9 +106,14 @@ async fn apply(
     }
     project::print_warnings(session, &read.drop_rejected(&client, &mut request, &pinned.services).await);
     if args.dry_run {
+        Takeover::prepare(session, &client, &read, &request, &replaced).await?;
         return diff::show(session, &client, &read, request).await.map(|_| None);
     }
     project_files::send(session, &client, &read.stack, archives).await?;
+    *takeover = Takeover::prepare(session, &client, &read, &request, &replaced).await?;
+    if let Some(takeover) = takeover {
+        takeover.stop(session, &client, &read, &request).await?;
+    }
     let applied =
         client.control().apply_stack(request).await.map_err(|status| read.rejection(status))?.into_inner();
     let applied = release::with_new_specs(applied);

@@ -24,8 +24,10 @@ mod rm;
 mod rm_volumes;
 mod rollback;
 mod services;
+mod takeover;
 
 pub use pasted::PastedStacks;
+pub use takeover::TakeoverError;
 
 use super::{Session, task_list};
 use crate::{args::stack::StackCommand, error::CliError};

@@ -20,18 +20,20 @@ impl ControlService {
         state: &State,
         stack: &Name,
         queries: BTreeMap<NodeId, NodeQuery>,
+        ignored_ids: &[String],
     ) -> Result<Vec<String>, Status> {
         let (mut conflicts, mut warnings) = (Vec::new(), BTreeSet::new());
         for (id, result) in self.volumes.queries.query_all(queries, QUERY_TIMEOUT).await {
             let description = state.node(id).and_then(|node| node.description.as_ref());
             let node = description.map_or_else(|| id.to_string(), |it| it.hostname.clone());
-            for writer in result.map(|it| it.writers).unwrap_or_default() {
+            let writers = result.map(|it| it.writers).unwrap_or_default();
+            for writer in writers.into_iter().filter(|it| !ignored_ids.contains(&it.id)) {
                 if writer.source.is_empty() {
                     warnings.insert(format!(
                         "Compose project {stack} is running on node {node}, and the stack does not get its data"
                     ));
                 } else {
-                    conflicts.push(conflict(&writer, &node));
+                    conflicts.push(conflict(&writer, &node, stack));
                 }
             }
         }
@@ -68,11 +70,13 @@ pub(super) fn queries(
     queries
 }
 
-fn conflict(writer: &ContainerWriter, node: &str) -> String {
+fn conflict(writer: &ContainerWriter, node: &str, stack: &Name) -> String {
     let ContainerWriter { name, project, source, is_dockerd, .. } = writer;
     let engine = if *is_dockerd { " of dockerd" } else { "" };
     let remedy = if project.is_empty() {
         "stop it".to_owned()
+    } else if project == stack.as_str() && !is_dockerd {
+        "take its Compose project over with `shoal stack deploy --replace-containers` on that node, or stop it".to_owned()
     } else {
         format!("stop its Compose project with `docker compose -p {project} down`")
     };

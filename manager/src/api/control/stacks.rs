@@ -54,6 +54,7 @@ impl ControlService {
             prune,
             dry_run,
             ttl_ms,
+            replaced_containers,
             contents,
             implicit_volumes,
             external_volumes,
@@ -145,7 +146,8 @@ impl ControlService {
             // This follows the authorization, because the result reveals which host paths containers mount.
             let queries = container_writers::queries(&state, &applied.state, &name, &names);
             if writers.is_none() && !queries.is_empty() {
-                writers = Some(self.check_container_writers(&state, &name, queries).await?);
+                let ignored: &[String] = if dry_run { &replaced_containers } else { &[] };
+                writers = Some(self.check_container_writers(&state, &name, queries, ignored).await?);
                 continue;
             }
             warnings.extend(writers.clone().unwrap_or_default());
