@@ -2,7 +2,7 @@
 
 use super::{
     Session,
-    container_stream::{begin, heard},
+    container_stream::{begin, heard, say},
     image::{SaveError, SourceError, save::check_output, source},
 };
 use crate::{
@@ -75,6 +75,32 @@ pub async fn import(session: &Session, args: ImportArgs) -> Result<(), CliError>
         ))));
     }
     Ok(session.printer.line(&args.target.name)?)
+}
+
+/// Copies a volume of the connected node to a new one that belongs to `stack`. The node discards an incomplete copy.
+pub(super) async fn copy(session: &Session, from: &str, to: &str, stack: &str) -> Result<(), CliError> {
+    let [from, to] = [from, to].map(|name| TransferTarget { node: None, name: name.to_owned() });
+    let (_export, mut archive) = open(session, &from, VolumeTransfer::default()).await?;
+    let transfer = VolumeTransfer { is_import: true, stack: stack.to_owned(), ..Default::default() };
+    let (inputs, outputs) = open(session, &to, transfer).await?;
+    let forward = async {
+        while let Some(output) = heard(&mut archive).await? {
+            match output {
+                Kind::Stdout(chunk) => say(&inputs, container_input::Kind::Stdin(chunk)).await,
+                Kind::Stderr(warning) => session.printer.warning(&String::from_utf8_lossy(&warning)),
+                Kind::Ended(_) => {
+                    say(&inputs, container_input::Kind::StdinEnd(StdinEnd {})).await;
+                    return Ok(());
+                }
+                _ => {}
+            }
+        }
+        Err(CliError::node(Status::aborted(format!(
+            "the export of volume `{}` ended early: try again",
+            from.name
+        ))))
+    };
+    futures::future::try_join(forward, receive(session, &to, outputs, |_| Ok(()))).await.map(drop)
 }
 
 /// Starts a transfer: through the managers with `--node` or a context, and otherwise on the connected node.

@@ -3,7 +3,9 @@
 use super::scoped;
 use proto::{
     model::{
+        anonymous_volumes::in_first_slot,
         mount_options::ANYWHERE_LABEL,
+        project_files::PATH_LABEL,
         writers::{COMPOSE_PROJECT_LABEL, describe, is_system_path},
     },
     wire::{
@@ -11,7 +13,7 @@ use proto::{
         container_restart_policy::Condition, mount::Kind,
     },
 };
-use std::path::Path;
+use std::{collections::BTreeMap, path::Path};
 
 const SERVICE_LABEL: &str = "com.docker.compose.service";
 /// `True` on the containers of `docker compose run`.
@@ -42,6 +44,10 @@ pub struct Plan {
     pub containers: Vec<Container>,
     /// Pairs of a service and the host path of data that it uses in place.
     pub in_place: Vec<(String, String)>,
+    /// Pairs of a service and the host path of an anonymous volume that it gets a copy of.
+    pub copied: Vec<(String, String)>,
+    /// The anonymous volumes to copy, by the name of the copy. The originals stay, for a failed release.
+    pub copies: BTreeMap<String, String>,
 }
 
 /// Why a container cannot be replaced.
@@ -65,8 +71,8 @@ pub enum Obstacle {
     },
     /// The service would not get the contents of an anonymous volume.
     #[error(
-        "container {container} has an anonymous volume at {target}, which its service would not get: move the data to a \
-         named volume, or mount a tmpfs there to start without it"
+        "container {container} has an anonymous volume at {target}, which its service would not get: run one container of \
+         it and mount a new named volume there, or mount a tmpfs to start without the data"
     )]
     Anonymous {
         /// The container's name.
@@ -143,6 +149,16 @@ impl Plan {
             return Err(Obstacle::LeftBehind { container, data: describe(&old.source), target });
         }
         match mounts.iter().find(|it| Path::new(&it.target) == Path::new(&old.target)) {
+            Some(new) if is_plain_volume(new) => {
+                let original =
+                    self.copies.entry(in_first_slot(&new.source)).or_insert_with(|| old.source.clone());
+                // The volumes of several replicas cannot be merged.
+                if *original != old.source {
+                    return Err(Obstacle::Anonymous { container, target });
+                }
+                self.copied.push((name_of(service).to_owned(), mounted.host_path.clone()));
+                Ok(())
+            }
             Some(new) if new.kind() == Kind::Tmpfs || is_anywhere(new) => Ok(()),
             _ => Err(Obstacle::Anonymous { container, target }),
         }
@@ -177,6 +193,17 @@ fn is_data(mount: &Mount) -> bool {
 /// Compose passes an anonymous volume to a recreated container by name, so the mount may lack the label.
 fn is_anonymous(mount: &Mount) -> bool {
     mount.source.len() == 64 && mount.source.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Returns whether a mount shows the whole of a named volume that an import can create.
+fn is_plain_volume(mount: &Mount) -> bool {
+    let is_plain = mount.volume.as_ref().is_none_or(|it| {
+        matches!(it.driver.as_str(), "" | "local")
+            && it.driver_options.is_empty()
+            && it.subpath.is_empty()
+            && !it.labels.contains_key(PATH_LABEL)
+    });
+    mount.kind() == Kind::Volume && !mount.source.is_empty() && is_plain
 }
 
 fn is_anywhere(mount: &Mount) -> bool {
@@ -232,6 +259,16 @@ mod tests {
         ));
         assert!(plan(mount(&anonymous, "/tmp"), Vec::new()).is_ok());
         assert!(plan(mount("/var/run/docker.sock", "/docker.sock"), Vec::new()).is_ok());
+    }
+
+    #[test]
+    fn an_anonymous_volume_is_copied_to_the_volume_at_its_target_unless_replicas_compete() {
+        let replicas = ["a", "b"].map(|digit| container("db", vec![mount(&digit.repeat(64), "/data")]));
+        let services = vec![service("db", vec![mount("db.{{.Task.Slot}}_data", "/data/")])];
+        let spec = StackSpec { services, ..Default::default() };
+        let copies = Plan::new(&replicas[..1], &spec).unwrap().copies;
+        assert_eq!(copies, BTreeMap::from([("db.1_data".to_owned(), "a".repeat(64))]));
+        assert!(matches!(Plan::new(&replicas, &spec), Err(Obstacle::Anonymous { .. })));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Compose keys for containers on one engine, in a stack.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use std::fs;
 use tests::cluster::{SOON, TestCluster};
 
@@ -79,7 +79,7 @@ services:
     stop_signal: SIGKILL
     command: [sh, -c, "echo task >> /data/index.html; exec httpd -f -h /data"]
     ports: ["8080:80"]
-    volumes: ["data:/data"]
+    volumes: ["data:/data", /anonymous]
 volumes: {data: {}}
 "#;
 
@@ -95,9 +95,15 @@ fn a_stack_never_writes_beside_its_compose_project() -> Result<()> {
     cluster.ask_docker("m1", "POST /networks/create", network)?;
     shoal(&format!(
         "{run} --name git-db-1 {project} --label com.docker.compose.service=db --restart always \
-         --network git_default -p 8080:80 test:1 httpd -f -h /data"
+         --network git_default -p 8080:80 -v /anonymous test:1 httpd -f -h /data"
     ))?;
-    cluster.shoal(&["exec", "git-db-1", "sh", "-c", "echo compose > /data/index.html"])?;
+    cluster.shoal(&[
+        "exec",
+        "git-db-1",
+        "sh",
+        "-c",
+        "echo compose | busybox tee /data/index.html /anonymous/file",
+    ])?;
 
     fs::write(&file, GIT)?;
     let error = cluster.refused(&["stack", "deploy", "-c", &file, "git"])?;
@@ -112,7 +118,11 @@ fn a_stack_never_writes_beside_its_compose_project() -> Result<()> {
     assert_eq!(state.trim(), "running,always");
 
     fs::write(&file, GIT)?;
+    let error = cluster.refused(&replace)?;
+    let remedy = error.split('`').find(|part| part.starts_with("shoal volume rm"));
+    shoal(remedy.context(error.clone())?.trim_start_matches("shoal "))?;
     cluster.shoal(&replace)?;
+    assert_eq!(shoal("exec git_db.1 busybox cat /anonymous/file")?.trim(), "compose");
     ensure!(!shoal("ps -a")?.contains("git-db-1"));
     assert_eq!(shoal("exec git_db.1 busybox cat /data/index.html")?.trim(), "compose\ntask");
 

@@ -9,14 +9,14 @@ use crate::{
         stack::project::Read,
     },
     error::CliError,
-    stack::takeover::Container,
+    stack::takeover::{Container, Plan},
 };
 use proto::{
     convert::registry_of,
     image_reference::CLUSTER_REGISTRY,
     wire::{
-        ApplyStackRequest, InfoRequest, InspectImageRequest, InspectProjectRequest, PullImageRequest,
-        StackSpec,
+        ApplyStackRequest, InfoRequest, InspectImageRequest, InspectProjectRequest,
+        ListClusterVolumesRequest, PullImageRequest, StackSpec,
     },
 };
 use std::collections::BTreeSet;
@@ -70,6 +70,25 @@ pub(super) async fn dry_run(
         }
     }
     Ok(())
+}
+
+/// Fails if a node has a volume with the name of a planned copy.
+pub(super) async fn copies_are_new(client: &Client, plan: &Plan) -> Result<(), CliError> {
+    if plan.copies.is_empty() {
+        return Ok(());
+    }
+    let listed = client.inventory().list_cluster_volumes(ListClusterVolumesRequest::default()).await;
+    let volumes = listed.map_err(CliError::cluster)?.into_inner().volumes;
+    let Some(found) = volumes.iter().find(|it| plan.copies.contains_key(it.name())) else { return Ok(()) };
+    Err(TakeoverError::VolumeExists { volume: found.name().to_owned(), node: found.hostname.clone() }.into())
+}
+
+/// Returns whether a stack has an image that the cluster builds.
+pub(super) fn has_builds(spec: &StackSpec) -> bool {
+    spec.services
+        .iter()
+        .filter_map(|it| it.spec.as_ref())
+        .any(|it| registry_of(image_of(it)) == CLUSTER_REGISTRY)
 }
 
 /// Pulls the images that this node lacks, so that the pulls are no part of the downtime.

@@ -35,6 +35,17 @@ pub enum TakeoverError {
         /// The hostname of the project's node.
         node: String,
     },
+    /// The destination of an anonymous volume's copy exists.
+    #[error(
+        "cannot copy an anonymous volume to {volume}, which exists on node {node}, perhaps from a failed takeover: export \
+         what you need of it, and run `shoal volume rm --node {node} {volume}`"
+    )]
+    VolumeExists {
+        /// The destination's name.
+        volume: String,
+        /// The hostname of its node.
+        node: String,
+    },
     /// The release neither succeeded nor failed.
     #[error("the command stopped following the first release of stack {0}: deploy again")]
     Unfinished(String),

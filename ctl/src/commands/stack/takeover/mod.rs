@@ -16,12 +16,12 @@ pub use error::TakeoverError;
 use super::{Session, project::Read};
 use crate::{
     client::Client,
-    commands::container::start::start,
+    commands::{container::start::start, volume_transfer},
     error::CliError,
     output::deploy_summary::DeployOutcome,
     stack::{
         NAMESPACE,
-        takeover::{Container, Plan},
+        takeover::{Container, Obstacle, Plan},
     },
 };
 use proto::{
@@ -90,7 +90,17 @@ impl Takeover {
         containers: &[Container],
     ) -> Result<Option<Self>, CliError> {
         let Some(spec) = request.spec.as_ref().filter(|_| !containers.is_empty()) else { return Ok(None) };
-        let plan = Plan::new(containers, spec).map_err(TakeoverError::Obstacle)?;
+        let plan = match Plan::new(containers, spec) {
+            // A dry run builds nothing, so it cannot read the `VOLUME` paths of those images.
+            Err(obstacle @ Obstacle::Anonymous { .. }) if request.dry_run && checks::has_builds(spec) => {
+                session.printer.warning(&format!(
+                    "unless a built image declares the volume, the takeover fails: {obstacle}"
+                ));
+                return Ok(None);
+            }
+            plan => plan.map_err(TakeoverError::Obstacle)?,
+        };
+        checks::copies_are_new(client, &plan).await?;
         checks::dry_run(client, read, request, &plan.in_place).await?;
         if request.dry_run {
             for container in &plan.containers {
@@ -103,7 +113,7 @@ impl Takeover {
         Ok(Some(Self { stack: read.stack.clone(), plan, signals, may_be_applied: false }))
     }
 
-    /// Stops the containers, dependents first.
+    /// Stops the containers, dependents first, and copies their anonymous volumes.
     pub async fn stop(
         &mut self,
         session: &Session,
@@ -119,8 +129,13 @@ impl Takeover {
             let stop = StopContainerRequest { container: container.id.clone(), ..Default::default() };
             client.node().stop_container(stop).await.map_err(CliError::node)?;
         }
-        // A container may have written its first data while it stopped.
-        self.signals.guard(checks::dry_run(client, read, request, &self.plan.in_place)).await?;
+        for (copy, original) in &self.plan.copies {
+            session.printer.note(&format!("Copying anonymous volume {original} to {copy}"));
+            self.signals.guard(volume_transfer::copy(session, original, copy, &self.stack)).await?;
+        }
+        // The copies affect placement, and a container may have written its first data while it stopped.
+        let data = [self.plan.in_place.as_slice(), self.plan.copied.as_slice()].concat();
+        self.signals.guard(checks::dry_run(client, read, request, &data)).await?;
         if stack_exists(client, &self.stack).await? {
             return Err(TakeoverError::Deployed(self.stack.clone()).into());
         }
@@ -211,6 +226,11 @@ impl Takeover {
         }
         result?;
         session.printer.note(&format!("Restored the containers of Compose project {stack}"));
+        for copy in self.plan.copies.keys().filter(|_| self.may_be_applied) {
+            session.printer.note(&format!(
+                "Keeping volume {copy}, which the tasks may have written to; the containers use its original"
+            ));
+        }
         Ok(())
     }
 }
