@@ -15,6 +15,7 @@ pub mod duration;
 pub mod error_chain;
 pub mod error_detail;
 pub mod events;
+pub mod file_list;
 pub mod framing;
 pub mod h2_coalesce;
 pub mod host_interfaces;

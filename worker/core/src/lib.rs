@@ -8,6 +8,7 @@
 //! * [`backoff`]: how long to wait before a manager is tried again.
 //! * [`cdi`]: what containers need to use a device.
 //! * [`connections`]: which connections of a container are in use.
+//! * [`delivery`]: which files of a volume follow their source.
 //! * [`disk`]: when images make room, and when a node takes no new tasks.
 //! * [`dns`]: what a container's name server answers.
 //! * [`edge`]: the rules of the edge proxy, and of the node that runs it.
@@ -41,6 +42,7 @@ pub mod backoff;
 pub mod cdi;
 pub mod connections;
 pub mod container_defaults;
+pub mod delivery;
 pub mod disk;
 pub mod dns;
 pub mod edge;

@@ -79,7 +79,7 @@ fn file_or_link(from: &Path, to: &Path, like: &Metadata, linked: &Path) -> io::R
     Ok(())
 }
 
-fn file(from: &Path, to: &Path, like: &Metadata) -> io::Result<()> {
+pub(super) fn file(from: &Path, to: &Path, like: &Metadata) -> io::Result<()> {
     let kind = like.file_type();
     if kind.is_symlink() {
         symlink(fs::read_link(from)?, to)?;

@@ -8,6 +8,7 @@
 //! <data>/volumes/<name>/.moving        a complete copy whose entries are being moved into an existing `_data`
 //! <data>/volumes/<name>/.importing     an incomplete import; becomes `_data`
 //! <data>/volumes/<name>/.project       the versions of the project files that it was filled from
+//! <data>/volumes/<name>/.delivery      the record of the files that were delivered one by one
 //! <data>/volumes/<name>/.removing      its content on the way out; with a `volume.json` somebody may need it yet
 //! <data>/volumes/<name>/.removed       present from its removal until a service task mounts the name again
 //! <data>/volumes/<name>/.standalone    present until a service task mounts the volume
@@ -21,6 +22,7 @@ mod abandoned;
 mod anonymous;
 mod copies;
 mod copy;
+mod delivery;
 mod device;
 mod directory_mark;
 mod events;
@@ -74,6 +76,7 @@ const DATA: &str = "_data";
 const MAKING: &str = ".making";
 const MOVING: &str = ".moving";
 const PROJECT: &str = ".project";
+const DELIVERY: &str = ".delivery";
 const CAPTURE: &str = ".capture";
 const LOCK: &str = ".lock";
 const REMOVING: &str = ".removing";
@@ -357,7 +360,7 @@ fn make(
 
 /// Removes the copies of an image's content that a crash left next to a volume, its versions of project files, and its capture.
 fn remove_copies(dir: &Path) -> io::Result<()> {
-    [MAKING, MOVING, PROJECT, CAPTURE].into_iter().try_for_each(|name| remove_tree(&dir.join(name)))
+    [MAKING, MOVING, PROJECT, DELIVERY, CAPTURE].into_iter().try_for_each(|name| remove_tree(&dir.join(name)))
 }
 
 /// Locks a volume, and keeps what its file says: see [`abandoned`].

@@ -1,6 +1,7 @@
 //! Extracts a volume's archive, with all metadata, into a new directory that no other process can enter.
 
 use super::{TransferError, disk_error};
+use crate::storage::volumes::delivery::marks;
 use crate::storage::volumes::image_root::by_descriptor;
 use build_core::compression::decompress;
 use nix::{
@@ -66,7 +67,9 @@ fn privilege(entry: &ArchiveEntry) -> Option<String> {
         return Some("is a device file".to_owned());
     }
     let is_ordinary = |name: &str| {
-        name.starts_with("user.") || [ACCESS_ACL, DEFAULT_ACL, "security.capability"].contains(&name)
+        name.starts_with("user.")
+            || name.starts_with(marks::PREFIX)
+            || [ACCESS_ACL, DEFAULT_ACL, "security.capability"].contains(&name)
     };
     let mut names = entry.xattrs.iter().map(|(name, _)| String::from_utf8_lossy(name));
     names.find(|name| !is_ordinary(name)).map(|name| format!("has the extended attribute {name}"))

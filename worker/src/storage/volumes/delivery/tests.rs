@@ -1,0 +1,87 @@
+//! Deliveries into a real directory.
+
+use super::*;
+use std::os::unix::fs::symlink;
+use tempfile::TempDir;
+
+fn volume() -> (TempDir, Delivery) {
+    let dir = TempDir::new().unwrap();
+    let delivery = Delivery::new(&dir.path().join("_data"));
+    fs::create_dir(&delivery.data).unwrap();
+    (dir, delivery)
+}
+
+/// Writes files that are given as `PATH=TEXT`.
+fn write(root: &Path, files: &str) {
+    for (path, text) in files.split(' ').filter_map(|file| file.split_once('=')) {
+        fs::create_dir_all(root.join(path).parent().unwrap()).unwrap();
+        fs::write(root.join(path), text).unwrap();
+    }
+}
+
+fn read(root: &Path) -> String {
+    let file =
+        |path: PathBuf| Some(format!("{}={}", path.display(), fs::read_to_string(root.join(&path)).ok()?));
+    Tree::open(root).unwrap().list().unwrap().into_keys().filter_map(file).collect::<Vec<_>>().join(" ")
+}
+
+fn deliver(delivery: &Delivery, files: &str) -> Vec<PathBuf> {
+    let source = TempDir::new().unwrap();
+    write(source.path(), files);
+    delivery.run(source.path(), files).unwrap()
+}
+
+#[test]
+fn updates_and_rollbacks_leave_the_changes_of_containers() {
+    let (_dir, delivery) = volume();
+    deliver(&delivery, "a=1 d/b=1 e/f=1 setup=1");
+    write(&delivery.data, "d/upload=own");
+    fs::remove_file(delivery.data.join("setup")).unwrap();
+    assert!(deliver(&delivery, "a=2 e=2 setup=1").is_empty());
+    assert_eq!(read(&delivery.data), "a=2 d/upload=own e=2");
+    assert!(deliver(&delivery, "a=1 d/b=1 e/f=1 setup=1").is_empty());
+    assert_eq!(read(&delivery.data), "a=1 d/b=1 d/upload=own e/f=1");
+}
+
+#[test]
+fn a_conflict_stays_until_it_is_overwritten_once() {
+    let (_dir, mut delivery) = volume();
+    deliver(&delivery, "a=1");
+    write(&delivery.data, "a=own");
+    for _ in 0..2 {
+        assert_eq!(deliver(&delivery, "a=2"), [PathBuf::from("a")]);
+    }
+    delivery.overwrite.push(file_list::digest_of_paths(&["a"]));
+    for expected in ["a=2", "a=later"] {
+        assert!(deliver(&delivery, "a=2").is_empty());
+        assert_eq!(read(&delivery.data), expected);
+        write(&delivery.data, "a=later");
+    }
+}
+
+#[test]
+fn no_symlink_of_a_container_is_followed() {
+    let ((_dir, mut delivery), outside) = (volume(), TempDir::new().unwrap());
+    deliver(&delivery, "d/a=1 d/b=1");
+    write(outside.path(), "a=1 b=1");
+    fs::remove_dir_all(delivery.data.join("d")).unwrap();
+    symlink(outside.path(), delivery.data.join("d")).unwrap();
+    delivery.overwrite = vec![file_list::digest_of_paths(&deliver(&delivery, "d/a=2"))];
+    deliver(&delivery, "d/a=2");
+    assert_eq!([read(&delivery.data), read(outside.path())], ["d/a=2", "a=1 b=1"]);
+}
+
+#[test]
+fn a_copy_of_the_data_alone_receives_later_versions() {
+    let ((_dir, first), (_other, mut moved)) = (volume(), volume());
+    deliver(&first, "a=1 d/gone=1 edited=1 kept=1");
+    if first.file(UNMARKED).exists() {
+        test_skip::unsupported_host("trusted extended attributes need root");
+        return;
+    }
+    write(&first.data, "edited=own");
+    copy::tree(&first.data, &moved.data).unwrap();
+    moved.keep.push("kept".into());
+    assert!(deliver(&moved, "a=2 edited=1").is_empty() && moved.is_done("a=2 edited=1"));
+    assert_eq!(read(&moved.data), "a=2 edited=own kept=1");
+}
