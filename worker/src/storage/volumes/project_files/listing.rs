@@ -28,7 +28,38 @@ enum Entry {
     Other,
 }
 
+/// The digest of a listing, with the totals that bound the cost of a comparison.
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Summary {
+    entries: usize,
+    bytes: u64,
+    digest: ContentDigest,
+}
+
+impl Summary {
+    /// Like [`Listing::matches`].
+    pub(super) fn matches(&self, dir: &Path) -> bool {
+        let (mut listing, mut bytes) = (Listing::default(), 0_u64);
+        let walked = walk(dir, |path, handle, metadata| {
+            bytes = bytes.saturating_add(if metadata.is_file() { metadata.len() } else { 0 });
+            if bytes > self.bytes || listing.0.len() == self.entries {
+                return Ok(false);
+            }
+            listing.0.insert(escaped(path), entry(handle, metadata)?);
+            Ok(true)
+        });
+        walked.unwrap_or(false) && listing.summary() == *self
+    }
+}
+
 impl Listing {
+    pub(super) fn summary(&self) -> Summary {
+        let size = |entry: &Entry| if let Entry::File { size, .. } = entry { *size } else { 0 };
+        let json = serde_json::to_vec(self).expect("the keys are strings");
+        let digest = ContentDigest::of(Algorithm::Sha256, &json);
+        Summary { entries: self.0.len(), bytes: self.0.values().map(size).sum(), digest }
+    }
+
     /// Lists a directory, and passes the path of each entry to `visit`.
     pub(super) fn read(dir: &Path, visit: impl Fn(&Path) -> io::Result<()>) -> io::Result<Self> {
         let mut entries = BTreeMap::new();

@@ -9,6 +9,7 @@
 //! directory, and if they write to it, it is never removed automatically.
 
 mod listing;
+mod seed_mark;
 #[cfg(test)]
 mod tests;
 
@@ -25,9 +26,10 @@ use nix::{
     },
 };
 use proto::{content_digest::ContentDigest, model::VolumeOptions, wire::ProjectVolume};
+use seed_mark::SeedMark;
 use std::{
     fs::{self, DirBuilder, File},
-    io::{self, BufReader},
+    io::{self, BufReader, Seek},
     os::{
         fd::AsRawFd,
         unix::fs::{DirBuilderExt, MetadataExt, lchown},
@@ -69,13 +71,25 @@ impl Seed {
         let failed = disk_error(dir);
         let _lock = locked(dir).map_err(failed)?;
         let Some((digest, archive)) = &self.archive else { return Ok(()) };
-        let (current, wanted) = (current(dir), dir.join(PROJECT).join(digest.as_str()));
-        if current != wanted && !has_data(dir, &current) {
+        self.add_missing_mark(dir, digest, archive)?;
+        let (mut current, wanted) = (current(dir), dir.join(PROJECT).join(digest.as_str()));
+        let held = held_version(dir);
+        if held != digest.as_str() && !has_data(dir, &current) {
+            if current.exists() && !current.ends_with(&held) {
+                // A restore has replaced the data, so the version's name must become free.
+                let inode = fs::metadata(&self.data).map_err(failed)?.ino();
+                let restored = current.with_file_name(format!("restored-{inode}"));
+                fs::rename(&current, &restored).map_err(failed)?;
+                current = restored;
+            }
             if !current.exists() {
                 add_version(dir, &current, |_| Ok(Listing::default()))?;
             }
             if !wanted.exists() {
-                add_version(dir, &wanted, |to| self.unpack(archive, to))?;
+                add_version(dir, &wanted, |to| {
+                    let listing = self.unpack(archive, to)?;
+                    SeedMark::write(to, digest.as_str(), &listing).map(|()| listing).map_err(failed)
+                })?;
             }
             // A container may have written during the extraction.
             if !has_data(dir, &current) {
@@ -84,6 +98,29 @@ impl Seed {
             }
         }
         if are_others_unused() { prune(dir).map_err(failed) } else { Ok(()) }
+    }
+
+    /// Marks a volume that 0.3 filled. If it has moved without its listing, it is compared with the task's archive.
+    fn add_missing_mark(
+        &self,
+        dir: &Path,
+        digest: &ContentDigest,
+        archive: &File,
+    ) -> Result<(), TransferError> {
+        let (making, failed) = (dir.join(MAKING), disk_error(dir));
+        if SeedMark::read(&self.data).is_some() || local::is_empty(&self.data).map_err(failed)? {
+            return Ok(());
+        }
+        let held = held_version(dir);
+        if held != EMPTY {
+            return SeedMark::write(&self.data, &held, &read_listing(&current(dir))).map_err(failed);
+        }
+        remove_tree(&making).map_err(failed)?;
+        let listing = self.unpack(archive, &making)?;
+        if listing.matches(&self.data) {
+            SeedMark::write(&self.data, digest.as_str(), &listing).map_err(failed)?;
+        }
+        remove_tree(&making).map_err(failed)
     }
 
     /// Gives a named volume without data to the container's user, since a reader with another user may have filled it.
@@ -110,9 +147,10 @@ impl Seed {
         self.stamp(path)
     }
 
-    fn unpack(&self, archive: &File, to: &Path) -> Result<Listing, TransferError> {
+    fn unpack(&self, mut archive: &File, to: &Path) -> Result<Listing, TransferError> {
         let failed = disk_error(to);
         DirBuilder::new().mode(0o700).create(to).map_err(failed)?;
+        archive.rewind().map_err(failed)?;
         extract(BufReader::new(archive), to, true)?;
         let listing = Listing::read(to, |path| self.stamp(path)).map_err(failed)?;
         self.stamp(to).map(|()| listing).map_err(failed)
@@ -131,9 +169,8 @@ impl Volumes {
     pub(crate) fn project_volume(&self, name: &str) -> Option<ProjectVolume> {
         named::check(name, &VolumeOptions::default()).ok()?;
         let dir = Some(self.named.join(name)).filter(|dir| dir.join(DATA).is_dir())?;
-        let current = current(&dir);
-        let digest = current.file_name()?.to_str().filter(|name| *name != EMPTY).unwrap_or_default();
-        Some(ProjectVolume { digest: digest.to_owned(), has_data: has_data(&dir, &current) })
+        let digest = Some(held_version(&dir)).filter(|name| name != EMPTY).unwrap_or_default();
+        Some(ProjectVolume { digest, has_data: has_data(&dir, &current(&dir)) })
     }
 }
 
@@ -147,14 +184,30 @@ fn current(dir: &Path) -> PathBuf {
         .unwrap_or_else(|| dir.join(PROJECT).join(EMPTY))
 }
 
+/// Returns the version that filled a volume's data, on this node or another.
+fn held_version(dir: &Path) -> String {
+    match SeedMark::read(&dir.join(DATA)) {
+        Some(mark) => mark.archive,
+        None => current(dir).file_name().unwrap_or_default().to_string_lossy().into_owned(),
+    }
+}
+
 fn has_data(dir: &Path, current: &Path) -> bool {
     local::is_relocated(dir) || !is_unchanged(current, &dir.join(DATA))
 }
 
-/// Whether `data` has the contents of a version. Without a readable listing, only an empty directory does.
+/// Whether `data` has the contents that its mark describes, or without one, those of a version.
 fn is_unchanged(version: &Path, data: &Path) -> bool {
+    match SeedMark::read(data) {
+        Some(mark) => mark.contents.matches(data),
+        None => read_listing(version).matches(data),
+    }
+}
+
+/// Returns a version's listing, or an empty one if it is unreadable.
+fn read_listing(version: &Path) -> Listing {
     let bytes = fs::read(version.join(LISTING)).unwrap_or_default();
-    serde_json::from_slice::<Listing>(&bytes).unwrap_or_default().matches(data)
+    serde_json::from_slice(&bytes).unwrap_or_default()
 }
 
 /// Atomically creates a version, whose data directory `fill` may create.

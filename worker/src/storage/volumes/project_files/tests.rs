@@ -97,3 +97,28 @@ fn a_writer_takes_over_the_files_until_they_are_data() {
     fs::write(fixture.data.join("upload"), "").unwrap();
     assert_eq!(owner_after(2000), 1000);
 }
+
+#[test]
+fn unchanged_files_follow_deployments_after_a_move_or_a_restore() {
+    if !nix::unistd::geteuid().is_root() {
+        test_skip::unsupported_host("trusted extended attributes need root");
+        return;
+    }
+    for (is_moved, is_marked) in [(false, true), (true, true), (true, false)] {
+        let (snapshot, fixture) = (Fixture::new(), Fixture::new());
+        fixture.send("two", true);
+        remove_tree(&fixture.data).unwrap();
+        fs::rename(&snapshot.data, &fixture.data).unwrap();
+        if is_moved {
+            remove_tree(&fixture.data.with_file_name(PROJECT)).unwrap();
+        }
+        if !is_marked {
+            xattr::remove(&fixture.data, "trusted.shoal.seed").unwrap();
+            fixture.send("one", true);
+        }
+        assert_eq!(fixture.state(), ("one".to_owned(), false));
+        fixture.send("two", true);
+        assert_eq!(fixture.state(), ("two".to_owned(), false));
+        assert_eq!(versions(fixture.data.parent().unwrap()).count(), 1);
+    }
+}
