@@ -84,6 +84,9 @@ pub struct ProjectFilesArgs {
     #[arg(long = "project-files-limit", value_name = "BYTES", default_value = "64M")]
     #[arg(value_parser = proto::byte_size::parse)]
     pub limit: u64,
+    /// Replace the files that Git tracks even if a container has changed them too
+    #[arg(long)]
+    pub overwrite_project_files: bool,
 }
 
 /// Options of `stack deploy`.

@@ -2,7 +2,9 @@
 
 use docker_core::words;
 use proto::{
-    model::{Mount, MountKind, Template, TemplateField, mount_options::SHARED_LABEL},
+    model::{
+        Mount, MountKind, Template, TemplateField, mount_options::SHARED_LABEL, project_files::PATH_LABEL,
+    },
     wire::{self, Service, ServiceSpec, published_port::Mode, rollout_config::Order},
 };
 
@@ -10,7 +12,7 @@ use proto::{
 pub fn notice(service: &Service) -> Option<String> {
     let spec = service.spec.as_ref().filter(|_| service.job.is_none())?;
     spec.update.as_ref().filter(|update| update.order() == Order::StartFirst)?;
-    let cause = project_path_cause(spec).or_else(|| volume_cause(spec)).or_else(|| port_cause(spec))?;
+    let cause = volume_cause(spec).or_else(|| port_cause(spec))?;
     Some(format!("shoal: note: service {}: {cause}", spec.name))
 }
 
@@ -18,10 +20,17 @@ fn volume_cause(spec: &ServiceSpec) -> Option<String> {
     // The anonymous volumes of a service that did not ask for start-first have their own notice.
     let is_default = spec.update.is_some_and(|update| update.order_is_default);
     let mounts = spec.task.as_ref()?.container.as_ref()?.mounts.iter();
-    let volume =
-        mounts.filter(|it| !is_default || it.anonymous_origin().is_none()).find_map(exclusive_volume)?;
+    let (mount, volume) = mounts
+        .filter(|it| !is_default || it.anonymous_origin().is_none())
+        .find_map(|mount| Some((mount, exclusive_volume(mount)?)))?;
     let exception =
         if spec.min_available.is_some() { ", unless --min-available covers all replicas" } else { "" };
+    if let Some(path) = mount.volume.as_ref().and_then(|options| options.labels.get(PATH_LABEL)) {
+        return Some(format!(
+            "a task that writes to {path} is replaced stop-first instead of start-first: mount it with :ro, and keep \
+             what tasks write in a named volume with the label {SHARED_LABEL}=true"
+        ));
+    }
     Some(format!(
         "a task that writes to volume {volume} is replaced stop-first instead of start-first{exception}: if two tasks \
          can write to it at once, give the volume the label {SHARED_LABEL}=true"
@@ -41,17 +50,6 @@ fn exclusive_volume(mount: &wire::Mount) -> Option<String> {
         })
     };
     (of_task("old") == of_task("new")).then(|| name.to_owned())
-}
-
-/// The Compose file does not declare the volume of a project path, so it cannot give it a label.
-fn project_path_cause(spec: &ServiceSpec) -> Option<String> {
-    let mounts = &spec.task.as_ref()?.container.as_ref()?.mounts;
-    let mount = Mount::try_from(mounts.iter().find(|it| exclusive_volume(it).is_some())?.clone()).ok()?;
-    let path = mount.project_path()?;
-    Some(format!(
-        "a task that writes to {path} is replaced stop-first instead of start-first: mount the path with :ro, and keep \
-         what two tasks can write at once in a named volume with the label {SHARED_LABEL}=true"
-    ))
 }
 
 fn port_cause(spec: &ServiceSpec) -> Option<String> {

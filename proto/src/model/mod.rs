@@ -70,6 +70,7 @@ pub mod root_rotation;
 pub mod route;
 pub mod scaling_pace;
 pub mod schedule;
+pub mod sent_paths;
 pub mod service;
 pub mod signal;
 pub mod sparse;

@@ -3,7 +3,7 @@
 use crate::storage::volumes::Volumes;
 use proto::{
     content_digest::{Algorithm, ContentDigest},
-    wire::{ProjectQuery, ProjectQueryResult},
+    wire::{ProjectQuery, ProjectQueryResult, TrackedFilesCheck},
 };
 use std::{collections::HashMap, fs};
 
@@ -16,6 +16,11 @@ pub(super) fn run(volumes: &Volumes, query: ProjectQuery) -> ProjectQueryResult 
         host_paths: found(query.host_paths, has_contents),
         compose_files: found(query.compose_files, digest),
         volumes: found(query.volumes, |name| volumes.project_volume(name)),
+        tracked: query.tracked.map(|files| {
+            volumes
+                .check_tracked(&files)
+                .unwrap_or_else(|error| TrackedFilesCheck { error: error.to_string(), ..Default::default() })
+        }),
     }
 }
 

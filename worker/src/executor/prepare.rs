@@ -186,6 +186,10 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             defaults
                 .apply(&mut spec.get_or_insert_with(|| ServiceSpec::clone(&self.task.spec)).task.container);
         }
+        for (index, kind) in self.sent_copies().await {
+            spec.get_or_insert_with(|| ServiceSpec::clone(&self.task.spec)).task.container.mounts[index]
+                .kind = kind;
+        }
         let Some(spec) = spec else { return self.carry_out().await };
         let task = Task { spec: Arc::new(spec), ..self.task.clone() };
         Preparation { task: &task, ..self }.carry_out().await

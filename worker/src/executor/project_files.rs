@@ -6,12 +6,24 @@ use super::{
     node::Node,
     prepare::{Preparation, PrepareError},
 };
-use crate::storage::volumes::{Seed, TransferError};
+use crate::{
+    blocking::blocking,
+    storage::volumes::{Seed, TransferError},
+};
 use proto::{
     content_digest::ContentDigest,
-    model::{MountKind, Task, TaskReason, stack::stack_of},
+    model::{
+        Mount, MountKind, Task, TaskReason, VolumeOptions,
+        project_files::{DIGEST_LABEL, FILE_NAME, PATH_LABEL},
+        sent_paths::{SentPath, Tracked},
+        stack::stack_of,
+    },
 };
-use std::{fs::File, time::Duration};
+use std::{
+    fs::{self, File},
+    path::Path,
+    time::Duration,
+};
 use worker_core::{own_task::is_own, volumes::uses_volume};
 use worker_images::ClusterError;
 
@@ -32,12 +44,42 @@ pub(super) enum ProjectFilesError {
 /// A mount whose project files are on this node.
 pub(super) struct ProjectMount {
     path: String,
-    volume: Option<String>,
     seed: Seed,
-    read_only: bool,
+    filling: Filling,
+}
+
+/// How an archive reaches its volume.
+enum Filling {
+    Anonymous,
+    Named { volume: String, read_only: bool },
+    Tracked(Tracked),
 }
 
 impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
+    /// Returns the volumes that replace read-only bind mounts whose checkout is not on this node, by mount index.
+    pub(super) async fn sent_copies(&self) -> Vec<(usize, MountKind)> {
+        let (sent_paths, mut copies) = (self.task.spec.sent_paths(), Vec::new());
+        for (index, mount) in self.task.spec.task.container.mounts.iter().enumerate() {
+            let MountKind::Bind { source, .. } = &mount.kind else { continue };
+            let Some(sent) = sent_paths.get(source).filter(|it| mount.read_only && it.tracked.is_none())
+            else {
+                continue;
+            };
+            let is_listed = self.task.node.is_some_and(|node| sent.live_nodes.contains(&node.to_string()));
+            let (source, is_file, is_restart) = (source.clone(), sent.is_file, self.is_restart());
+            let copy = self.node.volumes.data_path(self.task.id, index, None);
+            let uses_copy = move || match is_restart {
+                // Nothing is fetched for a restart, so it repeats the choice of the first run.
+                true => copy.exists(),
+                false => !(is_listed && fs::metadata(&source).is_ok_and(|it| it.is_file() == is_file)),
+            };
+            if blocking(uses_copy).await {
+                copies.push((index, copy_volume(sent)));
+            }
+        }
+        copies
+    }
+
     /// Fetches the archives of all mounts. `owner` is the container's user and group.
     pub(super) async fn project_mounts(&self, owner: (u32, u32)) -> Result<Vec<ProjectMount>, PrepareError> {
         let mut fetched = Vec::new();
@@ -51,12 +93,20 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             };
             let data = self.node.volumes.data_path(self.task.id, index, name.as_deref());
             let seed = Seed { data, archive, owner };
-            fetched.push(ProjectMount {
-                path: path.to_owned(),
-                volume: name.clone(),
-                seed,
-                read_only: mount.read_only,
-            });
+            let filling = match name.clone() {
+                Some(volume) => Filling::Named { volume, read_only: mount.read_only },
+                None => Filling::Anonymous,
+            };
+            fetched.push(ProjectMount { path: path.to_owned(), seed, filling });
+        }
+        for (source, SentPath { path, digest, tracked, .. }) in self.task.spec.sent_paths() {
+            let is_mounted = self.task.spec.task.container.mounts.iter().any(|it| is_within(it, &source));
+            let Some(tracked) = tracked.filter(|_| is_mounted) else { continue };
+            let volumes = self.node.volumes.clone();
+            let Some(data) = blocking(move || volumes.tracked_destination(&source)).await else { continue };
+            let archive = self.fetch_archive(&path, &digest).await?;
+            let seed = Seed { data, archive: Some((digest, archive)), owner };
+            fetched.push(ProjectMount { path, seed, filling: Filling::Tracked(tracked) });
         }
         Ok(fetched)
     }
@@ -78,15 +128,33 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
     }
 }
 
+fn copy_volume(sent: &SentPath) -> MountKind {
+    let labels =
+        [(PATH_LABEL.to_owned(), sent.path.clone()), (DIGEST_LABEL.to_owned(), sent.digest.to_string())];
+    let subpath = sent.is_file.then(|| FILE_NAME.to_owned());
+    let options = VolumeOptions { no_copy: true, subpath, labels: labels.into(), ..Default::default() };
+    MountKind::Volume { name: None, options }
+}
+
+/// Whether a mount shows all or part of a volume or host path.
+fn is_within(mount: &Mount, root: &str) -> bool {
+    match &mount.kind {
+        MountKind::Bind { source, .. } => Path::new(source).starts_with(root),
+        MountKind::Volume { name, .. } => name.as_deref() == Some(root),
+        MountKind::Tmpfs { .. } => false,
+    }
+}
+
 /// Fills the volumes of a task that is about to start. Blocking.
 pub(super) fn fill(node: &Node, mounts: Vec<ProjectMount>) -> Result<(), ProjectFilesError> {
-    for ProjectMount { path, volume, seed, read_only } in mounts {
+    for ProjectMount { path, seed, filling } in mounts {
         let digest = seed.archive.as_ref().map(|(digest, _)| digest);
-        let filled = match volume {
-            Some(volume) => seed
+        let filled = match filling {
+            Filling::Named { volume, read_only } => seed
                 .fill_named(|| is_only_version(node, &volume, digest))
                 .and_then(|()| if read_only { Ok(()) } else { seed.make_writable() }),
-            None => seed.fill_anonymous(),
+            Filling::Anonymous => seed.fill_anonymous(),
+            Filling::Tracked(options) => seed.deliver(&options),
         };
         filled.map_err(|source| ProjectFilesError::Extract { path, source: Box::new(source) })?;
     }

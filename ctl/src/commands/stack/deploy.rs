@@ -71,8 +71,7 @@ async fn apply(
     request.ttl_ms = args.ttl;
     cluster_support::require(&client, args.ttl.map(|_| STACK_TTL).as_slice()).await?;
     read.require_support(&client, request.spec.get_or_insert_default()).await?;
-    let archives =
-        project_files::plan(session, &client, &read, &mut request, args.project_files.limit).await?;
+    let archives = project_files::plan(session, &client, &read, &mut request, &args.project_files).await?;
     cluster_support::warn_of_mtus(session, &client, &request.spec.get_or_insert_default().networks).await;
     if args.with_registry_auth {
         request.registry_logins = images::logins(request.spec.get_or_insert_default())?;

@@ -32,7 +32,7 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     let mut request = read.request(session, args.prune, true)?;
     let client = session.client().await?;
     read.require_support(&client, request.spec.get_or_insert_default()).await?;
-    project_files::plan(session, &client, &read, &mut request, args.project_files.limit).await?;
+    project_files::plan(session, &client, &read, &mut request, &args.project_files).await?;
     let plan = Plan::new(session, &client, &read, &request, &args.builds, when).await?;
     plan.note_skipped(session);
     let spec = request.spec.get_or_insert_default();

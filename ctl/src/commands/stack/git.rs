@@ -1,12 +1,18 @@
-//! The Git commit of a project.
+//! The Git commit and the tracked files of a project.
 
-use std::{path::Path, process::Stdio};
+use std::{
+    ffi::OsStr,
+    io,
+    os::unix::ffi::OsStrExt,
+    path::{Path, PathBuf},
+    process::Stdio,
+};
 use tokio::process::Command;
 
 /// Returns the commit that is checked out, with `-dirty` if tracked files in `directory` differ from it.
 /// Returns `None` outside a repository, and if `git` is missing or fails.
 pub async fn commit(directory: &Path) -> Option<String> {
-    if !directory.ancestors().any(|parent| parent.join(".git").exists()) {
+    if !is_in_repository(directory) {
         return None;
     }
     let head = git(directory, &["rev-parse", "--verify", "HEAD"]).await?;
@@ -14,14 +20,35 @@ pub async fn commit(directory: &Path) -> Option<String> {
     Some(if changes.is_empty() { head } else { format!("{head}-dirty") })
 }
 
+/// Returns the tracked files below `directory`, relative to it, or `None` outside a repository.
+pub async fn tracked_files(directory: &Path) -> io::Result<Option<Vec<PathBuf>>> {
+    if !is_in_repository(directory) {
+        return Ok(None);
+    }
+    let listed = output(directory, &["ls-files", "-z", "--recurse-submodules"]).await?;
+    let names = listed.split(|byte| *byte == 0).filter(|name| !name.is_empty());
+    Ok(Some(names.map(|name| PathBuf::from(OsStr::from_bytes(name))).collect()))
+}
+
+fn is_in_repository(directory: &Path) -> bool {
+    directory.ancestors().any(|parent| parent.join(".git").exists())
+}
+
 async fn git(directory: &Path, args: &[&str]) -> Option<String> {
+    Some(String::from_utf8_lossy(&output(directory, args).await.ok()?).trim().to_owned())
+}
+
+async fn output(directory: &Path, args: &[&str]) -> io::Result<Vec<u8>> {
     let mut command = Command::new("git");
     // Under sudo, a refreshed index or a file monitor would belong to root.
     command.args(["--no-optional-locks", "-c", "core.fsmonitor="]).args(args);
     // A Git hook sets these for its own repository and working directory.
     command.env_remove("GIT_DIR").env_remove("GIT_WORK_TREE").env_remove("GIT_INDEX_FILE");
-    let output = command.current_dir(directory).stdin(Stdio::null()).output().await.ok()?;
-    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    let output = command.current_dir(directory).stdin(Stdio::null()).output().await?;
+    if !output.status.success() {
+        return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
+    }
+    Ok(output.stdout)
 }
 
 #[cfg(test)]

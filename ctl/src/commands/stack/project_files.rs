@@ -1,10 +1,11 @@
 //! Plans the project files of a deployment, and sends them.
 
 use super::{
-    Session,
+    Session, git,
     project::{self, Read},
 };
 use crate::{
+    args::stack::ProjectFilesArgs,
     client::Client,
     error::{CliError, ComposeErrors},
     output::quote,
@@ -16,10 +17,11 @@ use crate::{
 use proto::{
     byte_size,
     wire::{
-        ApplyStackRequest, ListServicesRequest, SendProjectFilesRequest, inventory_client::InventoryClient,
+        ApplyStackRequest, ListServicesRequest, SendProjectFilesRequest,
         manager_images_client::ManagerImagesClient,
     },
 };
+use std::{mem, path::Path, time::UNIX_EPOCH};
 use tonic::Code;
 
 /// The size of one message.
@@ -31,7 +33,7 @@ pub async fn plan(
     client: &Client,
     read: &Read,
     request: &mut ApplyStackRequest,
-    bytes_max: u64,
+    args: &ProjectFilesArgs,
 ) -> Result<Vec<(String, Archive)>, CliError> {
     let spec = request.spec.get_or_insert_default();
     let mounts = find(spec, &read.loaded.project, &read.checkout.directory);
@@ -42,14 +44,34 @@ pub async fn plan(
     let services = listed.into_inner().services.into_iter().filter_map(|service| service.spec);
     let deployed = services.filter(|it| it.labels.get(NAMESPACE) == Some(&read.stack)).collect();
     let (stack, checkout) = (read.stack.clone(), read.checkout.clone());
-    let mut survey = Survey { stack, checkout, mounts, deployed, cluster: Default::default() };
-    match InventoryClient::new(client.channel()).inspect_project(survey.request()).await {
+    let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    let mut survey =
+        Survey { stack, checkout, tracked: None, now_ms, mounts, deployed, cluster: Default::default() };
+    match client.inventory().inspect_project(survey.request()).await {
         Ok(response) => survey.cluster = response.into_inner(),
         // With older managers, all paths stay bind mounts.
         Err(status) if status.code() == Code::Unimplemented => {}
         Err(status) => return Err(CliError::cluster(status)),
     }
-    let plan = Plan::new(&survey, spec, bytes_max);
+    if !survey.data_paths().is_empty() {
+        match git::tracked_files(Path::new(&read.checkout.directory)).await {
+            Ok(tracked) => survey.tracked = tracked,
+            Err(error) => session.printer.note(&format!(
+                "shoal: warning: all project files count as untracked, because `git ls-files` failed: {}",
+                quote::one_line(&error.to_string())
+            )),
+        }
+    }
+    let mut plan = Plan::new(&survey, spec, args.limit);
+    for check in mem::take(&mut plan.checks) {
+        let response = client
+            .inventory()
+            .inspect_project(check.request(&read.stack))
+            .await
+            .map_err(CliError::cluster)?;
+        plan.resolve(&survey, &check, response.get_ref(), args.overwrite_project_files);
+    }
+    plan.add_labels(spec);
     project::print_warnings(session, &plan.report);
     if plan.report.has_errors() {
         return Err(ComposeErrors(plan.report.errors()).into());

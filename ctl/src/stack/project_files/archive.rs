@@ -2,6 +2,7 @@
 
 use proto::{
     content_digest::{Algorithm, ContentDigest},
+    file_list::{Content, FileList},
     model::project_files::FILE_NAME,
 };
 use std::{
@@ -18,6 +19,8 @@ pub struct Archive {
     pub digest: ContentDigest,
     /// The tar archive.
     pub bytes: Vec<u8>,
+    /// The entries that it has from its source.
+    pub(super) files: FileList,
     /// The sockets, pipes and devices that it omits.
     pub(super) skipped: Vec<PathBuf>,
 }
@@ -27,6 +30,8 @@ pub struct Archive {
 pub(super) struct Layout {
     /// Entries that are left out.
     pub excluded: BTreeSet<PathBuf>,
+    /// If set, all other entries are left out.
+    pub only: Option<BTreeSet<PathBuf>>,
     /// Entries that are added, empty, if they are missing; `true` for a file.
     pub required: BTreeMap<PathBuf, bool>,
 }
@@ -46,7 +51,10 @@ pub(super) enum PackError {
 /// Packs a file or directory, or only the required entries if there is no `source`. Links below it stay links.
 pub(super) fn pack(source: Option<&Path>, layout: &Layout, bytes_max: u64) -> Result<Archive, PackError> {
     let (mut tar, mut skipped, mut missing) = (Builder::new(Vec::new()), Vec::new(), layout.required.clone());
-    let mut pending = Vec::new();
+    let (mut pending, mut files) = (Vec::new(), FileList::new());
+    let is_included = |name: &Path| {
+        !layout.excluded.contains(name) && layout.only.as_ref().is_none_or(|only| only.contains(name))
+    };
     if let Some(source) = source {
         let name = if source.is_file() { FILE_NAME } else { "" };
         pending.push((fs::canonicalize(source).map_err(unreadable(source))?, PathBuf::from(name)));
@@ -61,27 +69,33 @@ pub(super) fn pack(source: Option<&Path>, layout: &Layout, bytes_max: u64) -> Re
         missing.retain(
             |required, _| if metadata.is_dir() { *required != name } else { !required.starts_with(&name) },
         );
-        if metadata.is_dir() {
+        let content = if metadata.is_dir() {
             append(&mut tar, &name, metadata.mode(), None).map_err(failed)?;
             let entries = fs::read_dir(&path).map_err(failed)?.map(|entry| entry.map(|it| it.file_name()));
             let entries = entries.collect::<io::Result<BTreeSet<_>>>().map_err(failed)?;
             let children = entries.iter().rev().map(|entry| (path.join(entry), name.join(entry)));
-            pending.extend(children.filter(|(_, name)| !layout.excluded.contains(name)));
+            pending.extend(children.filter(|(_, name)| is_included(name)));
+            Content::Directory
         } else if metadata.is_file() {
             let data = fs::read(&path).map_err(failed)?;
             append(&mut tar, &name, metadata.mode(), Some(&data)).map_err(failed)?;
+            Content::File(ContentDigest::of(Algorithm::Sha256, &data))
         } else if metadata.is_symlink() {
             let target = fs::read_link(&path).map_err(failed)?;
-            tar.append_link(&mut header(EntryType::Symlink, 0o777, 0), &name, target).map_err(failed)?;
+            tar.append_link(&mut header(EntryType::Symlink, 0o777, 0), &name, &target).map_err(failed)?;
+            Content::symlink(&target)
         } else {
             skipped.push(path.clone());
-        }
+            continue;
+        };
+        files.insert(name, content.with_mode(metadata.mode()));
     }
+    files.remove(Path::new(""));
     for (name, is_file) in &missing {
         append(&mut tar, name, 0o755, is_file.then_some(b"".as_slice())).map_err(unreadable(name))?;
     }
     let bytes = tar.into_inner().expect("writing to memory succeeds");
-    Ok(Archive { digest: ContentDigest::of(Algorithm::Sha256, &bytes), bytes, skipped })
+    Ok(Archive { digest: ContentDigest::of(Algorithm::Sha256, &bytes), bytes, files, skipped })
 }
 
 /// Appends a file, or without `data` a directory.

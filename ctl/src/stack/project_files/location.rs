@@ -8,7 +8,10 @@ use proto::{
         mount::Kind, service_spec::Mode,
     },
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 /// The client's copy of a project.
 #[derive(Debug, Clone, Default)]
@@ -25,6 +28,10 @@ pub struct Survey {
     pub stack: String,
     /// The client's copy.
     pub checkout: Checkout,
+    /// The files that Git tracks, relative to the project directory; `None` outside Git.
+    pub tracked: Option<Vec<PathBuf>>,
+    /// The client's time, in Unix milliseconds.
+    pub now_ms: u64,
     /// The mounts to decide.
     pub mounts: Vec<ProjectMount>,
     /// The stack's services before the deployment.
@@ -61,11 +68,12 @@ impl Survey {
             host_paths: sources.chain([&self.checkout.directory]).cloned().collect(),
             compose_files: self.checkout.compose_files.keys().cloned().collect(),
             services,
+            tracked: None,
         }
     }
 
     /// Returns the paths that are mounted writable or have a record, parents first.
-    pub(super) fn data_paths(&self) -> BTreeSet<&str> {
+    pub fn data_paths(&self) -> BTreeSet<&str> {
         let writable = self.mounts.iter().filter(|it| !it.mount.read_only).map(|it| &it.path.value);
         writable.chain(self.cluster.paths.keys()).map(String::as_str).collect()
     }
@@ -161,13 +169,12 @@ impl Survey {
             && self.mounts.iter().all(has_source)
     }
 
-    /// Whether a container has written to any copy of a project volume.
-    pub(super) fn holds_data(&self, volume: &str) -> bool {
-        self.cluster
-            .nodes
-            .iter()
-            .filter_map(|node| node.found.as_ref()?.volumes.get(volume))
-            .any(|copy| copy.has_data)
+    /// Returns the nodes on which a container has written to a project volume, or to which a host path has moved.
+    pub(super) fn nodes_with_data(&self, source: &str) -> Vec<&ProjectNode> {
+        let has_data = |node: &&ProjectNode| {
+            node.found.as_ref().and_then(|found| found.volumes.get(source)).is_some_and(|copy| copy.has_data)
+        };
+        self.cluster.nodes.iter().filter(has_data).collect()
     }
 
     fn has_contents(&self, source: &str) -> bool {
@@ -181,6 +188,7 @@ impl Survey {
             && cluster.has_host_access
             && cluster.failures.is_empty()
             && !self.has_contents(source)
+            && self.nodes_with_data(source).is_empty()
     }
 
     pub(super) fn deployed_mounts(&self) -> impl Iterator<Item = &Mount> {
@@ -209,6 +217,6 @@ impl Survey {
 }
 
 /// Returns whether a node's host path has contents, or `None` if it is missing.
-fn probe(node: &ProjectNode, source: &str) -> Option<bool> {
+pub(super) fn probe(node: &ProjectNode, source: &str) -> Option<bool> {
     node.found.as_ref()?.host_paths.get(source).copied()
 }

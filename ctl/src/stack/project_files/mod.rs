@@ -1,10 +1,13 @@
 //! Turns the bind mounts of paths in the project directory into mounts that work on any node.
 //!
-//! `location` decides where each path lives, `archive` packs contents, and `plan` rewrites the spec.
+//! `location` decides where each path lives, `archive` packs contents, and `plan` rewrites the spec. `sent` adds the
+//! archives that accompany mounts, and `conflicts` compares them with what containers wrote.
 
 mod archive;
+mod conflicts;
 mod location;
 mod plan;
+mod sent;
 #[cfg(test)]
 mod tests;
 

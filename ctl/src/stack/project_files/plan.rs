@@ -3,7 +3,9 @@
 use super::{
     Archive, Local, ProjectMount, Survey,
     archive::{Layout, pack},
-    below, child, label,
+    below, child,
+    conflicts::Check,
+    label,
     location::Location,
     mounts_of,
 };
@@ -12,6 +14,7 @@ use proto::{
     model::{
         mount_options::ANYWHERE_LABEL,
         project_files::{DIGEST_LABEL, FILE_NAME, PATH_LABEL, volume_name},
+        sent_paths::{SENT_LABEL, SentPaths, encode},
     },
     wire::{
         Mount, ProjectPath, StackSpec,
@@ -34,6 +37,9 @@ pub struct Plan {
     pub decisions: BTreeSet<String>,
     /// Warnings and errors.
     pub report: Report,
+    /// The comparisons to run and [resolve](Self::resolve) before [`Self::add_labels`].
+    pub checks: Vec<Check>,
+    pub(super) sent: SentPaths,
 }
 
 /// What fills the mounts of a path.
@@ -43,18 +49,28 @@ struct Contents {
     is_file: bool,
 }
 
-struct Planner<'a> {
-    survey: &'a Survey,
-    bytes_left: u64,
+pub(super) struct Planner<'a> {
+    pub survey: &'a Survey,
+    pub bytes_left: u64,
+    /// A separate limit for the archives of bind mounts, so that they never displace one that a mount needs.
+    pub bind_bytes_left: u64,
+    /// The host paths whose archives are planned.
+    pub accompanied: BTreeSet<String>,
     contents: BTreeMap<String, Contents>,
-    plan: Plan,
+    pub plan: Plan,
 }
 
 impl Plan {
     /// Rewrites the mounts of `spec`. The archives may have `bytes_max` in total.
     pub fn new(survey: &Survey, spec: &mut StackSpec, bytes_max: u64) -> Self {
-        let mut planner =
-            Planner { survey, bytes_left: bytes_max, contents: BTreeMap::new(), plan: Self::default() };
+        let mut planner = Planner {
+            survey,
+            bytes_left: bytes_max,
+            bind_bytes_left: bytes_max,
+            accompanied: BTreeSet::new(),
+            contents: BTreeMap::new(),
+            plan: Self::default(),
+        };
         for service in spec.services.iter_mut().filter_map(|it| it.spec.as_mut()) {
             let Some(container) = service.task.as_mut().and_then(|task| task.container.as_mut()) else {
                 continue;
@@ -65,6 +81,24 @@ impl Plan {
         }
         planner.plan
     }
+
+    /// Labels each service with the sent paths that it mounts.
+    pub fn add_labels(&self, spec: &mut StackSpec) {
+        for service in spec.services.iter_mut().filter_map(|it| it.spec.as_mut()) {
+            let mut own = self.sent.clone();
+            own.retain(|source, sent| {
+                let mut parts = mounts_of(service).iter().filter_map(|it| below(&it.source, source));
+                parts.any(|rest| rest.is_empty() || sent.tracked.is_some())
+            });
+            if !own.is_empty() {
+                service.labels.insert(SENT_LABEL.to_owned(), encode(&own));
+            }
+        }
+    }
+
+    pub(super) fn fail(&self, at: &At<String>, predicate: &str) {
+        self.report.error(&at.place, &at.path, format!("{} {predicate}", at.value));
+    }
 }
 
 impl Planner<'_> {
@@ -72,6 +106,9 @@ impl Planner<'_> {
         let (survey, path) = (self.survey, mount.path.as_str());
         let location = survey.locate(mount);
         let new = self.convert(&mount.path, &location, &mount.mount);
+        if let Location::Bind(source) = &location {
+            self.accompany_bind(mount, source);
+        }
         self.explain(mount, &location, &new);
         if let Some(old) = all.iter_mut().find(|it| it.target == new.target) {
             *old = new;
@@ -127,6 +164,7 @@ impl Planner<'_> {
     fn read(&mut self, at: &At<String>, volume: &str) -> Contents {
         let (survey, path) = (self.survey, at.as_str());
         let (cluster, directory) = (&survey.cluster, &survey.checkout.directory);
+        let has_new_code = !volume.is_empty() && self.send_tracked(at, volume);
         let deployed = survey.deployed_mounts().find(|it| label(it, PATH_LABEL) == Some(path));
         let was_file = deployed.and_then(|it| it.volume.as_ref()).is_some_and(|it| it.subpath == FILE_NAME);
         let kept = Contents {
@@ -157,16 +195,25 @@ impl Planner<'_> {
             .iter()
             .filter_map(|it| Some((&it.hostname, it.found.as_ref()?.volumes.get(volume)?)))
             .collect();
-        for (node, copy) in &copies {
-            if copy.has_data && local.has_contents() && digest.as_ref() != Some(&copy.digest) {
-                let message = format!(
-                    "is not updated on node {node}, because volume {volume} holds data there: copy your changes \
-                     with `shoal cp`, or keep files and data in separate directories"
-                );
-                self.warn(at, &message);
-            }
+        let stale = copies
+            .iter()
+            .find(|(_, copy)| copy.has_data && local.has_contents() && digest.as_ref() != Some(&copy.digest));
+        if self.lacks_untracked(at, volume, packed.as_ref().ok(), stale.is_some())
+            && let Some((node, _)) = stale
+        {
+            let (subject, remedy) = match (self.plan.sent.contains_key(volume), cluster.delivers_files) {
+                (true, _) => ("has untracked files that are", "add those that are code to Git"),
+                (false, true) => ("is", "add the files that are code to Git"),
+                (false, false) => ("is", "upgrade all nodes, add the files that are code to Git"),
+            };
+            let message = format!(
+                "{subject} not updated on node {node}, because volume {volume} holds data there: {remedy}, and \
+                 deploy again"
+            );
+            self.warn(at, &message);
         }
-        let is_unchecked = !volume.is_empty() && deployed.is_some() && is_stored && copies.is_empty();
+        let is_unchecked =
+            !volume.is_empty() && deployed.is_some() && is_stored && copies.is_empty() && !has_new_code;
         if let Some(failure) = cluster.failures.first().filter(|_| is_unchecked && digest != kept.digest) {
             let node = &failure.hostname;
             self.warn(at, &format!("is not updated, because node {node} may have its volume and did not respond: deploy again later"));
@@ -174,7 +221,7 @@ impl Planner<'_> {
         }
         // New contents would replace the tasks to no effect.
         let is_data = !copies.is_empty() && copies.iter().all(|(_, copy)| copy.has_data);
-        if is_data && (packed.is_err() || (deployed.is_some() && is_stored)) {
+        if is_data && (packed.is_err() || (deployed.is_some() && is_stored && !has_new_code)) {
             return Contents { digest: kept.digest.filter(|_| is_stored), ..kept };
         }
         match packed {
@@ -187,12 +234,15 @@ impl Planner<'_> {
     fn add(&mut self, at: &At<String>, archive: Archive, is_deployed: bool) {
         self.bytes_left = self.bytes_left.saturating_sub(archive.bytes.len() as u64);
         if !is_deployed {
-            for path in &archive.skipped {
-                self.warn(
-                    at,
-                    &format!("is sent without {}, which is a socket, pipe or device", path.display()),
-                );
-            }
+            self.queue(at, archive);
+        }
+    }
+
+    pub(super) fn queue(&mut self, at: &At<String>, archive: Archive) {
+        for path in &archive.skipped {
+            self.warn(at, &format!("is sent without {}, which is a socket, pipe or device", path.display()));
+        }
+        if self.plan.archives.iter().all(|(_, queued)| queued.digest != archive.digest) {
             self.plan.archives.push((at.value.clone(), archive));
         }
     }
@@ -212,7 +262,10 @@ impl Planner<'_> {
         }
         let is_missing = mount.local == Local::Missing && !survey.data_paths().contains(mount.path.as_str());
         let nowhere = || "does not exist: create it, or correct the path".to_owned();
+        let is_delivered = !survey.nodes_with_data(source).is_empty()
+            || self.plan.sent.get(source).is_some_and(|it| it.tracked.is_none() && it.live_nodes.is_empty());
         let warning = match location {
+            Location::Bind(_) if is_delivered => return,
             Location::Bind(_) if *source != mount.mount.source => {
                 format!("stays a bind mount of {source}, where it was deployed: change its contents on the node, \
                      or move them to the new path there")
@@ -235,7 +288,7 @@ impl Planner<'_> {
                 let Some(failure) = survey.cluster.failures.first() else { return };
                 format!("becomes a volume, but node {} could not be checked for its data: {}", failure.hostname, failure.error)
             }
-            Location::Volume(root) if is_new && *root != mount.path.value && survey.holds_data(source) => {
+            Location::Volume(root) if is_new && *root != mount.path.value && !survey.nodes_with_data(source).is_empty() => {
                 format!("must exist in volume {source}, which holds the data of {root}: create it there with `shoal exec`")
             }
             _ => return,
@@ -243,13 +296,13 @@ impl Planner<'_> {
         self.warn(&mount.path, &warning);
     }
 
-    fn warn(&self, at: &At<String>, predicate: &str) {
+    pub(super) fn warn(&self, at: &At<String>, predicate: &str) {
         self.plan.report.warn(&at.place, &at.path, format!("{} {predicate}", at.value));
     }
 }
 
 /// Returns the paths below `parent` that have a location of their own, relative to it.
-fn separate_children<'a>(survey: &'a Survey, parent: &str) -> Vec<(&'a str, Location)> {
+pub(super) fn separate_children<'a>(survey: &'a Survey, parent: &str) -> Vec<(&'a str, Location)> {
     let separate = |path: &'a str| {
         let rest = below(path, parent).filter(|rest| !rest.is_empty())?;
         let location = survey.locate_data(path);
@@ -260,7 +313,7 @@ fn separate_children<'a>(survey: &'a Survey, parent: &str) -> Vec<(&'a str, Loca
 
 /// Returns the layout of a path's archive. It has all mount points, which could not be created in a read-only mount, and
 /// would count as data in a writable one.
-fn layout(survey: &Survey, path: &str) -> Layout {
+pub(super) fn layout(survey: &Survey, path: &str) -> Layout {
     let mut layout = Layout::default();
     layout.excluded.insert(".git".into());
     for mount in &survey.mounts {

@@ -4,8 +4,14 @@ use super::*;
 use crate::stack::stack_spec;
 use compose::{Files, Report, Source};
 use proto::{
-    model::project_files::volume_name,
-    wire::{InspectProjectResponse, NodeFailure, ProjectNode, ProjectQueryResult, ProjectVolume},
+    model::{
+        project_files::volume_name,
+        sent_paths::{SENT_LABEL, SentPath, parse},
+    },
+    wire::{
+        InspectProjectResponse, NodeFailure, ProjectNode, ProjectQueryResult, ProjectVolume,
+        TrackedFilesCheck,
+    },
 };
 use std::os::unix::fs::{PermissionsExt, symlink};
 use tempfile::TempDir;
@@ -23,6 +29,8 @@ struct Fixture {
     dir: TempDir,
     cluster: InspectProjectResponse,
     deployed: Vec<ServiceSpec>,
+    tracked: Option<&'static [&'static str]>,
+    overwrite: bool,
 }
 
 fn checkout() -> TempDir {
@@ -37,12 +45,24 @@ impl Fixture {
         let node = |name: &str| ProjectNode {
             hostname: name.into(),
             services: vec!["shop_web".into()],
-            found: None,
+            node_id: name.into(),
+            ..Default::default()
         };
         let nodes = vec![node("a"), node("b")];
         let cluster =
             InspectProjectResponse { is_supported: true, has_host_access: true, nodes, ..Default::default() };
-        Self { dir: checkout(), cluster, deployed: Vec::new() }
+        Self { dir: checkout(), cluster, deployed: Vec::new(), tracked: None, overwrite: false }
+    }
+
+    /// Returns a fixture at feature level 14, whose checkout tracks `site/page`.
+    fn in_git() -> Self {
+        let mut fixture = Self { tracked: Some(&["site/page"]), ..Self::new() };
+        fixture.cluster.delivers_files = true;
+        fixture
+    }
+
+    fn sent(&self, source: &str) -> SentPath {
+        parse(self.deployed[0].labels.get(SENT_LABEL)).remove(source).unwrap()
     }
 
     fn path(&self, path: &str) -> String {
@@ -78,11 +98,13 @@ impl Fixture {
         let mut spec = stack_spec(&project, "shop", &report);
         let mounts = find(&spec, &project, &checkout.directory);
         let (deployed, cluster) = (self.deployed.clone(), self.cluster.clone());
-        let plan = Plan::new(
-            &Survey { stack: "shop".into(), checkout, mounts, deployed, cluster },
-            &mut spec,
-            10_000,
-        );
+        let tracked = self.tracked.map(|files| files.iter().map(std::path::PathBuf::from).collect());
+        let survey = Survey { stack: "shop".into(), checkout, tracked, now_ms: 0, mounts, deployed, cluster };
+        let mut plan = Plan::new(&survey, &mut spec, 10_000);
+        for check in std::mem::take(&mut plan.checks) {
+            plan.resolve(&survey, &check, &self.cluster, self.overwrite);
+        }
+        plan.add_labels(&mut spec);
         self.cluster.paths.extend(plan.records.clone());
         self.cluster.stored_digests.extend(plan.archives.iter().map(|(_, it)| it.digest.to_string()));
         self.deployed = spec.services.into_iter().filter_map(|it| it.spec).collect();
@@ -238,4 +260,69 @@ fn missing_and_oversized_sources_are_reported() {
     assert!(warns(&fixture.deploy("volumes: ['./typo:/conf:ro']").1, "./typo does not exist"));
     fs::write(fixture.path("site/page"), [0; 10_001]).unwrap();
     assert!(fixture.deploy(READ_ONLY).1.report.errors()[0].to_string().contains("--project-files-limit"));
+}
+
+#[test]
+fn a_bind_mount_is_sent_without_a_change_to_its_tasks() {
+    for keys in [READ_ONLY, WRITABLE] {
+        let mut fixture = Fixture::in_git();
+        let site = fixture.provide("site");
+        let (before, first) = (fixture.deploy(keys).0, fixture.sent(&site));
+        assert_eq!(Vec::from_iter(first.live_nodes.clone()), ["a"]);
+        assert!(fixture.deploy(keys).1.archives.is_empty() && fixture.sent(&site) == first);
+        fs::write(fixture.path("site/page"), "two").unwrap();
+        assert_eq!(fixture.deploy(keys).0, before);
+        assert_ne!(fixture.sent(&site).digest, first.digest);
+    }
+}
+
+#[test]
+fn an_oversized_bind_mount_fails_only_if_a_task_uses_its_copy() {
+    for node in [0, 1] {
+        let mut fixture = Fixture::in_git();
+        fixture.provide("site");
+        fixture.deploy(READ_ONLY);
+        fixture.cluster.nodes[node].running.push("shop_web".into());
+        fs::write(fixture.path("site/page"), [0; 10_001]).unwrap();
+        let plan = fixture.deploy(READ_ONLY).1;
+        assert_eq!((warns(&plan, "ties its tasks"), plan.report.has_errors()), (node == 0, node == 1));
+    }
+}
+
+#[test]
+fn a_conflict_fails_unless_it_is_overwritten_or_the_file_has_only_left_git() {
+    let mut fixture = Fixture::in_git();
+    fs::write(fixture.path("site/db"), "rows").unwrap();
+    let volume = fixture.source(WRITABLE);
+    fixture.node().volumes.insert(volume.clone(), ProjectVolume { has_data: true, ..Default::default() });
+    let (conflicts, dropped) = (vec!["db".into(), "page".into()], vec!["db".into(), "gone".into()]);
+    fixture.node().tracked =
+        Some(TrackedFilesCheck { has_changes: true, conflicts, dropped, error: String::new() });
+    let error = fixture.deploy(WRITABLE).1.report.errors()[0].to_string();
+    assert!(error.contains(": ./site/page; ") && error.contains("--overwrite-project-files"), "{error}");
+    assert_eq!(fixture.sent(&volume).tracked.unwrap().keep, ["db"]);
+    fixture.overwrite = true;
+    let report = fixture.deploy(WRITABLE).1.report;
+    assert!(!report.has_errors() && report.warnings().is_empty());
+    assert_eq!(
+        fixture.sent(&volume).tracked.unwrap().overwrite,
+        [format!("{} 0", proto::file_list::digest_of_paths(&["page"]))]
+    );
+    fs::write(fixture.path("site/db"), "other rows").unwrap();
+    assert!(warns(&fixture.deploy(WRITABLE).1, "has untracked files that are not updated"));
+}
+
+#[test]
+fn clearing_the_old_directory_of_a_moved_path_deletes_nothing_in_its_volume() {
+    let mut fixture = Fixture::in_git();
+    let site = fixture.provide("site");
+    let (before, sent) = (fixture.deploy(WRITABLE).0, fixture.sent(&site));
+    fixture.node().volumes.insert(site.clone(), ProjectVolume { has_data: true, ..Default::default() });
+    fs::remove_dir_all(&site).unwrap();
+    assert_eq!((fixture.deploy(WRITABLE).0, fixture.sent(&site)), (before, sent));
+    fs::create_dir(&site).unwrap();
+    fixture.node().tracked = Some(TrackedFilesCheck { dropped: vec!["page".into()], ..Default::default() });
+    assert!(fixture.deploy(WRITABLE).1.report.errors()[0].to_string().contains("git restore"));
+    fixture.tracked = Some(&[]);
+    assert!(!fixture.deploy(WRITABLE).1.report.has_errors());
 }

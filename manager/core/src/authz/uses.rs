@@ -39,6 +39,12 @@ impl Uses {
         let container = &spec.task.container;
         let mounts = container.mounts.iter().filter_map(reaching_mount);
         let mut of_nodes: BTreeSet<String> = mounts.map(|option| filled(&option, spec)).collect();
+        // Tracked files are written into a moved host path, even for a service that only reads it.
+        let written = spec
+            .sent_paths()
+            .into_iter()
+            .filter(|(source, sent)| source.starts_with('/') && sent.tracked.is_some());
+        of_nodes.extend(written.map(|(source, _)| format!("--mount type=bind,source={source}")));
         of_nodes.extend(links(state, spec.task.attachments.iter().map(|it| it.network)));
         let confinement = &container.confinement;
         of_nodes.extend(confinement.needs().map(|(_, option)| option.to_owned()));

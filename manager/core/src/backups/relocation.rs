@@ -193,7 +193,7 @@ fn check_slot(mounter: Mounter<'_>, name: &str, operation: &Operation) -> Result
                 && state.volumes_named(&path).any(has_files)
                 && !state.volume(&path, target).is_some_and(has_files)
         };
-        if is_missing {
+        if is_missing && !spec.has_copy_of(claim.source) {
             return Err(BackupError::HostPath { service, path, node });
         }
     }

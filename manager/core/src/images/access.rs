@@ -100,6 +100,7 @@ fn tasks_using<'a>(
     state.tasks_on(node).filter(move |task| {
         !task.status.state.is_terminal()
             && used_by(&task.spec)
+                .chain(project_archives::sent_with(&task.spec))
                 .chain(ImageName::parse(&task.spec.task.container.image))
                 .any(|name| name.repository == repository)
     })

@@ -4,9 +4,10 @@
 use super::taints;
 use proto::model::{
     Comparison, Constraint, MountKind, Node, NodeDescription, Platform, ServiceSpec, TaskSpec,
-    cluster::{INGRESS_LEVEL, ROUTE_OPTIONS_LEVEL, VOLUMES_LEVEL},
+    cluster::{INGRESS_LEVEL, ROUTE_OPTIONS_LEVEL, STORAGE_LEVEL, VOLUMES_LEVEL},
     comparison::number,
     constraint::NodeKey,
+    sent_paths::SENT_LABEL,
 };
 use std::{borrow::Cow, net::IpAddr};
 
@@ -36,6 +37,7 @@ pub fn needs_upgrade(node: &Node, spec: &ServiceSpec) -> bool {
     ((spec.task.edge || spec.is_routed()) && !supports_routes(node))
         || (is_below(VOLUMES_LEVEL)
             && (spec.task.container.kernel.is_some() || spec.task.container.has_project_files()))
+        || (is_below(STORAGE_LEVEL) && spec.labels.contains_key(SENT_LABEL))
         || (is_below(ROUTE_OPTIONS_LEVEL)
             && spec.routes.iter().any(|route| route.level_13_option().is_some()))
 }

@@ -37,5 +37,6 @@ mod stack_anonymous_volumes;
 mod stack_kept;
 mod stack_kernel_options;
 mod stack_payloads;
+mod stack_sent_paths;
 pub mod ttl;
 mod volume_passwords;

@@ -10,7 +10,8 @@ use proto::{
     model::{
         ContainerSpec, JobConfig, Mount, MountKind, Name, NodeId, Probe, ProbeKind, RestartCondition,
         Service, ServiceId, ServiceMode, ServiceSpec, SlotKey, TaskSpec, TaskState, Template, TemplateField,
-        cluster::RELEASES_LEVEL, job::ONE_OFF_LABEL, name::NAME_CHARS_MAX, stack::STACK_LABEL,
+        cluster::RELEASES_LEVEL, job::ONE_OFF_LABEL, name::NAME_CHARS_MAX, sent_paths::SENT_LABEL,
+        stack::STACK_LABEL,
     },
     wire::RunServiceRequest,
 };
@@ -49,7 +50,7 @@ pub fn spec(
     apply_overrides(&mut task.container, request);
     // Other labels could give the job a schedule, or the traffic of an external proxy.
     let mut labels = source.spec.labels.clone();
-    labels.retain(|key, _| key == STACK_LABEL);
+    labels.retain(|key, _| key == STACK_LABEL || key == SENT_LABEL);
     labels.insert(ONE_OFF_LABEL.to_owned(), source.spec.name.to_string());
     Ok(ServiceSpec {
         name: job_name(&source.spec.name, id),

@@ -4,7 +4,7 @@ use super::{
     autoscale, network, node_support,
     route::Claims,
     service::{self, ServiceError},
-    stack_anonymous_volumes, stack_kept, stack_kernel_options, stack_payloads,
+    stack_anonymous_volumes, stack_kept, stack_kernel_options, stack_payloads, stack_sent_paths,
 };
 use crate::{
     queries::{conditions, dependencies::is_step, slots::with_failed_slots_reset},
@@ -457,6 +457,7 @@ impl Work {
         stack_anonymous_volumes::inherit(&mut spec, &present.spec);
         let mounts = stack_anonymous_volumes::defer_adoptions(&mut spec, &present.spec);
         stack_kernel_options::defer(&mut spec, &present, former.filter(|_| is_recorded));
+        stack_sent_paths::follow(&self.scratch, &mut spec, &present);
         if spec.needs_new_tasks(&present.spec) {
             spec.task.container.mounts = mounts;
         }
@@ -480,7 +481,8 @@ impl Work {
             return None;
         }
         let name = spec.name.clone();
-        let updated = match stack_payloads::job_with_contents(&present, &spec, self.now) {
+        let followed = stack_payloads::job_with_contents(&present, &spec, self.now);
+        let updated = match followed.or_else(|| stack_sent_paths::job_update(&present, &spec)) {
             Some(followed) => Ok(followed),
             None => {
                 // Client data alone is no change, because an update would run a job again.

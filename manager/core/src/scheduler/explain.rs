@@ -152,7 +152,9 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
         Unfit::Outdated if need.spec.task.container.kernel.is_some() => {
             format!("too old for a domain name or cgroup options: upgrade {}", one_or_more("it", "them"))
         }
-        Unfit::Outdated if need.spec.task.container.has_project_files() => {
+        Unfit::Outdated
+            if need.spec.task.container.has_project_files() || !need.spec.sent_paths().is_empty() =>
+        {
             format!("too old for project files: upgrade {}", one_or_more("it", "them"))
         }
         Unfit::Outdated => format!("too old for routes: upgrade {}", one_or_more("it", "them")),

@@ -76,7 +76,9 @@ pub(crate) fn locate<'a>(
         moves |= !nodes.contains(&home);
         location.require(state, &name, nodes)?;
     }
-    for claim in claims(spec).filter(|claim| moves && !claim.binds && !claim.is_device) {
+    for claim in claims(spec)
+        .filter(|claim| moves && !claim.binds && !claim.is_device && !spec.has_copy_of(claim.source))
+    {
         let Some(name) = mounted_name(claim.source, &spec.name, slot) else { continue };
         let search = Search { sharing, spec, name: &name };
         location.require(state, &name, search.sources(|copy| copy.contents != Contents::Empty))?;
@@ -147,6 +149,9 @@ impl Search<'_, '_> {
     /// Returns the nodes that an unbound task must choose from; none if any node will do.
     fn required(&self, claim: Claim<'_>) -> Result<Nodes, Missing> {
         let Self { sharing, spec, name } = *self;
+        if !claim.binds && spec.has_copy_of(claim.source) {
+            return Ok(Nodes::new());
+        }
         let (sharers, partners) = (sharing.sharers(spec, name), sharing.partners(spec, name));
         let is_own = is_of_one_slot(claim.source);
         // A node creates such a volume at its first use, so the records do not show which nodes have the directory.

@@ -31,7 +31,9 @@ pub fn warnings(state: &State, services: &[Name]) -> Vec<String> {
                 continue;
             }
         };
-        for claim in claims(spec).filter(|claim| !Template::is_in(claim.source)) {
+        for claim in
+            claims(spec).filter(|claim| !Template::is_in(claim.source) && !spec.has_copy_of(claim.source))
+        {
             let name = mounted_name(claim.source, &spec.name, first_slot(spec));
             let Some(name) = name.filter(|name| !sharing.is_external(name)) else { continue };
             let warning = split(&sharing, spec, claim, &name)

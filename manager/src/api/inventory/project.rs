@@ -2,14 +2,25 @@
 
 use super::{InventoryService, views::hostname};
 use crate::consensus::author::Author;
-use manager_core::{images::project_files, queries::placement, state::State, volumes::project_paths};
+use manager_core::{
+    images::project_files,
+    queries::placement,
+    state::{State, records::volumes::Status as CopyStatus},
+    volumes::project_paths,
+};
 use proto::{
-    model::{Name, NodeId, UserRole, cluster::VOLUMES_LEVEL, project_files::volume_name},
+    model::{
+        DesiredState, Name, NodeId, UserRole,
+        cluster::{STORAGE_LEVEL, VOLUMES_LEVEL},
+        project_files::volume_name,
+        stack::stack_of,
+    },
     wire::{
         InspectProjectRequest, InspectProjectResponse, NodeQuery, NodeQueryResult, ProjectNode, ProjectPath,
         ProjectQuery, ProjectService,
     },
 };
+use std::collections::BTreeSet;
 use tonic::Status;
 
 impl InventoryService {
@@ -18,7 +29,7 @@ impl InventoryService {
         author: &Author,
         request: InspectProjectRequest,
     ) -> Result<InspectProjectResponse, Status> {
-        let InspectProjectRequest { stack, paths, host_paths, compose_files, services } = request;
+        let InspectProjectRequest { stack, paths, host_paths, compose_files, services, tracked } = request;
         let name = stack.parse::<Name>().map_err(|error| Status::invalid_argument(error.to_string()))?;
         if !author.has_stack(&name) {
             return Err(Status::permission_denied(format!("stack {stack} is outside your stacks")));
@@ -26,19 +37,38 @@ impl InventoryService {
         let state = self.state().await?;
         let recorded = project_paths::current(&state, &name);
         let volumes = paths.iter().chain(recorded.keys()).map(|path| volume_name(&stack, path));
-        let volumes = volumes
+        let bound = recorded.values().map(|it| it.source.clone()).filter(|source| source.starts_with('/'));
+        let bound: Vec<String> = bound.collect();
+        let volumes: Vec<String> = volumes
             .filter(|name| crate::api::volume_access::has_access(author.person.as_ref(), &state, name))
+            .chain(bound.iter().cloned())
             .collect();
-        let mut query = ProjectQuery { volumes, ..Default::default() };
+        if let Some(files) = tracked.as_ref().filter(|files| !volumes.contains(&files.source)) {
+            return Err(Status::permission_denied(format!(
+                "{} is not a project path of stack {stack}",
+                files.source
+            )));
+        }
+        let mut asked: Vec<NodeId> = state.nodes().map(|node| node.id).collect();
+        asked.retain(|id| tracked.as_ref().is_none_or(|files| files.node_ids.contains(&id.to_string())));
+        let mut query = ProjectQuery { volumes: volumes.clone(), tracked, ..Default::default() };
         let has_host_access = author.person.as_ref().is_none_or(|user| user.level == UserRole::Admin);
         if has_host_access {
-            let bound =
-                recorded.values().map(|it| it.source.clone()).filter(|source| source.starts_with('/'));
-            (query.host_paths, query.compose_files) = (bound.chain(host_paths).collect(), compose_files);
+            (query.host_paths, query.compose_files) = ([bound, host_paths].concat(), compose_files);
         }
         let query = NodeQuery { project: Some(query), ..Default::default() };
-        let queries = state.nodes().map(|node| (node.id, query.clone())).collect();
+        let queries = asked.into_iter().map(|id| (id, query.clone())).collect();
         let (results, failures) = self.query_all(&state, queries).await;
+        let unchecked = volumes
+            .iter()
+            .filter_map(|name| {
+                let used: Vec<_> =
+                    state.volumes_named(name).filter(|copy| copy.status == CopyStatus::Used).collect();
+                let is_silent =
+                    used.iter().all(|copy| failures.iter().any(|it| it.node_id == copy.node.to_string()));
+                used.first().filter(|_| is_silent).map(|copy| (name.clone(), copy.hostname.clone()))
+            })
+            .collect();
         let node = |(id, result): (NodeId, NodeQueryResult)| ProjectNode {
             hostname: hostname(&state, id),
             services: services
@@ -47,12 +77,17 @@ impl InventoryService {
                 .map(|it| it.name.clone())
                 .collect(),
             found: result.project,
+            node_id: id.to_string(),
+            running: running(&state, id, &stack).into_iter().collect(),
         };
         let paths = recorded
             .into_iter()
             .map(|(path, it)| (path, ProjectPath { source: it.source, is_file: it.is_file }));
         Ok(InspectProjectResponse {
-            is_supported: is_supported(&state),
+            // An older node cannot report its host paths, so a volume could hide data that it has.
+            is_supported: all_have_level(&state, VOLUMES_LEVEL),
+            delivers_files: all_have_level(&state, STORAGE_LEVEL),
+            unchecked,
             paths: paths.collect(),
             stored_digests: project_files::stored(&state, &stack).into_iter().map(String::from).collect(),
             nodes: results.into_iter().map(node).collect(),
@@ -62,10 +97,17 @@ impl InventoryService {
     }
 }
 
-/// An older node cannot report its host paths, so a volume could hide data that it has.
-fn is_supported(state: &State) -> bool {
+/// Returns the services of a stack that have a task on a node.
+fn running(state: &State, node: NodeId, stack: &str) -> BTreeSet<String> {
+    let live = state.tasks_on(node).filter(|task| task.desired <= DesiredState::Running);
+    live.filter(|task| stack_of(&task.spec.labels) == Some(stack))
+        .map(|task| task.spec.name.to_string())
+        .collect()
+}
+
+fn all_have_level(state: &State, wanted: u32) -> bool {
     let nodes = state.nodes().filter_map(|node| Some(node.description.as_ref()?.feature_level));
-    nodes.chain(state.cluster().map(|cluster| cluster.feature_level)).all(|level| level >= VOLUMES_LEVEL)
+    nodes.chain(state.cluster().map(|cluster| cluster.feature_level)).all(|level| level >= wanted)
 }
 
 /// Whether a node is open to a service. The deployment rejects invalid constraints.

@@ -5,7 +5,7 @@ use super::{
     user_token,
 };
 use anyhow::{Result, ensure};
-use std::fs;
+use std::{fs, process::Command};
 use tests::cluster::TestCluster;
 
 const COMPOSE: &str = r#"
@@ -60,5 +60,30 @@ fn writable_project_files_are_replaced_until_a_container_writes() -> Result<()> 
     cluster.shoal(&["stack", "rm", "shop"])?;
     deploy("four")?;
     assert_eq!(contents()?, "edited\nfour\nrow\n");
+
+    // Once Git tracks the page, it is code.
+    for version in ["five", "six"] {
+        let site = cluster.dir().join(version).join("site");
+        fs::create_dir_all(&site)?;
+        fs::write(site.join("page"), "")?;
+        ensure!(
+            Command::new("sh")
+                .args(["-c", "git init -q .. && git add page"])
+                .current_dir(site)
+                .status()?
+                .success()
+        );
+    }
+    let error = deploy("five").err().map(|error| error.to_string()).unwrap_or_default();
+    ensure!(error.contains("./site/page; "), "{error}");
+    assert_eq!(contents()?, "edited\nfour\nrow\n");
+    let file = cluster.dir().join("five/compose.yaml");
+    let flags = "-q --resolve-image never --overwrite-project-files";
+    done(&cluster, &format!("--context stan stack deploy {flags} -c {} shop", file.display()))?;
+    exec("echo photo >/site/upload")?;
+    deploy("six")?;
+    assert_eq!(exec("busybox cat /site/page /site/upload")?, "six\nphoto\n");
+    cluster.shoal(&["service", "rollback", "-q", "shop_web"])?;
+    assert_eq!(exec("busybox cat /site/page /site/upload")?, "five\nphoto\n");
     cluster.finish()
 }

@@ -11,7 +11,7 @@ use super::{
 use crate::state::State;
 use proto::{
     content_digest::ContentDigest,
-    model::{ServiceSpec, Timestamp},
+    model::{ServiceSpec, Timestamp, cluster::STORAGE_LEVEL},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,12 +32,12 @@ pub fn is_due(state: &State, now: Timestamp) -> bool {
         swept != **state.catalog()
     };
     // There can be a million tasks, so they are scanned only if the services leave something unreferenced.
-    has_garbage(&images_of(service_specs(state))) && has_garbage(&images_in_use(state))
+    has_garbage(&images_of(state, service_specs(state))) && has_garbage(&images_in_use(state))
 }
 
 /// Returns the images and project files of all services, revisions, releases and tasks.
 pub(crate) fn images_in_use(state: &State) -> BTreeSet<ImageName> {
-    images_of(service_specs(state).chain(state.tasks().map(|task| &*task.spec)))
+    images_of(state, service_specs(state).chain(state.tasks().map(|task| &*task.spec)))
 }
 
 fn service_specs(state: &State) -> impl Iterator<Item = &ServiceSpec> {
@@ -50,11 +50,14 @@ fn service_specs(state: &State) -> impl Iterator<Item = &ServiceSpec> {
     specs.map(Arc::as_ref).chain(released)
 }
 
-fn images_of<'a>(specs: impl Iterator<Item = &'a ServiceSpec>) -> BTreeSet<ImageName> {
+fn images_of<'a>(state: &State, specs: impl Iterator<Item = &'a ServiceSpec>) -> BTreeSet<ImageName> {
     let (mut images, mut archives) = (BTreeSet::new(), BTreeSet::new());
     for spec in specs {
         images.insert(spec.task.container.image.as_str());
         archives.extend(used_by(spec));
+        if state.has_level(STORAGE_LEVEL) {
+            archives.extend(project_archives::sent_with(spec));
+        }
     }
     images.into_iter().filter_map(ImageName::parse).chain(archives).collect()
 }

@@ -28,3 +28,8 @@ pub(crate) fn used_by(spec: &ServiceSpec) -> impl Iterator<Item = ImageName> {
     let digests = spec.task.container.mounts.iter().filter_map(Mount::project_digest);
     digests.filter_map(|digest| Some(name(stack_of(&spec.labels)?, digest)))
 }
+
+/// Returns the archives that accompany a spec's mounts.
+pub(crate) fn sent_with(spec: &ServiceSpec) -> impl Iterator<Item = ImageName> {
+    spec.sent_paths().into_values().filter_map(|sent| Some(name(stack_of(&spec.labels)?, sent.digest)))
+}

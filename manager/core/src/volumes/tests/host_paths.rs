@@ -17,6 +17,22 @@ fn tasks_go_to_the_node_that_has_the_source() {
 }
 
 #[test]
+fn a_path_with_a_sent_copy_attracts_its_task_but_does_not_hold_it() {
+    let mut harness = cluster();
+    harness.observe(3, [found(PATH, Contents::Data)]);
+    let web = harness.create(service("web").mount(directory()));
+    harness.update(web, |spec| {
+        let sent = format!(r#"{{"{PATH}":{{"path":"./data","digest":"sha256:{:064}"}}}}"#, 0);
+        spec.labels.insert("shoal.project.sent".into(), sent);
+        spec.task.container.mounts[0].read_only = true;
+    });
+    harness.settle();
+    assert_eq!(harness.nodes_of(web), [3]);
+    harness.evacuate(3);
+    assert!(matches!(harness.nodes_of(web)[..], [1 | 2]));
+}
+
+#[test]
 fn a_task_waits_for_a_directory_that_was_created_for_it() {
     let mut harness = cluster();
     let db = harness.start(service("db").mount(directory()));

@@ -3,6 +3,7 @@
 //! ```text
 //! <volume>/.delivery/list       the last delivery; valid only while the mark on `_data` has its digest
 //! <volume>/.delivery/unmarked   present if the file system has no marks, so that the list is trusted without one
+//! <volume>/.delivery/spent      the permissions to overwrite that earlier deliveries had, one per line
 //! <volume>/.delivery/staging    new entries, which are marked and synced here, and then renamed into `_data`
 //! ```
 //!
@@ -32,6 +33,7 @@ use worker_files::remove_tree;
 
 const LIST: &str = "list";
 const UNMARKED: &str = "unmarked";
+const SPENT: &str = "spent";
 const STAGING: &str = "staging";
 
 /// The destination and the options of a delivery.
@@ -43,7 +45,7 @@ pub(super) struct Delivery {
     pub inherits_owners: bool,
     /// The contents that filled the volume, by `./PATH` in ASCII escapes.
     pub seeded: BTreeMap<String, Content>,
-    /// The digests of the sets of conflicts that the source wins.
+    /// The sets of conflicts that the source wins, once. Each entry starts with the digest of a set.
     pub overwrite: Vec<String>,
     /// Paths that have left the source, but stay in the volume with everything below them.
     pub keep: Vec<String>,
@@ -78,7 +80,12 @@ impl Delivery {
             trees.base.remove(path);
             tree.at(path, |at| marks::remove(at, marks::ENTRY))?;
         }
-        let overwrite = self.overwrite.contains(&file_list::digest_of_paths(&plan(&trees, false).conflicts));
+        // A rollback repeats an old permission, which does not cover what containers wrote since.
+        let spent = fs::read_to_string(self.file(SPENT)).unwrap_or_default();
+        let mut permissions = self.overwrite.clone();
+        permissions.retain(|it| !spent.lines().any(|line| line == it.as_str()));
+        let digest = file_list::digest_of_paths(&plan(&trees, false).conflicts);
+        let overwrite = permissions.iter().any(|it| it.starts_with(digest.as_str()));
         let Plan { remove, write, mut conflicts } = plan(&trees, overwrite);
         // Nothing can be renamed into it.
         if self.is_relocated() {
@@ -108,9 +115,15 @@ impl Delivery {
         }
         for (index, path) in write.iter().enumerate() {
             let staged = staging.join(index.to_string());
-            if !may_change(path)? || tree.at(path, |at| self.install(&staged, at))?.is_none() {
+            let is_occupied = !overwrite && !tree.children(path)?.is_empty();
+            if is_occupied || !may_change(path)? || tree.at(path, |at| self.install(&staged, at))?.is_none() {
                 conflicts.push(path.clone());
             }
+        }
+        if !permissions.is_empty() {
+            fs::write(staging.join(SPENT), format!("{spent}{}\n", permissions.join("\n")))?;
+            sync(&staging)?;
+            fs::rename(staging.join(SPENT), self.file(SPENT))?;
         }
         self.record(&tree, &trees.next_base(&conflicts))?;
         if conflicts.is_empty() {

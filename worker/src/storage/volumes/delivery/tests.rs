@@ -85,3 +85,27 @@ fn a_copy_of_the_data_alone_receives_later_versions() {
     assert!(deliver(&moved, "a=2 edited=1").is_empty() && moved.is_done("a=2 edited=1"));
     assert_eq!(read(&moved.data), "a=2 edited=own kept=1");
 }
+
+#[test]
+fn a_first_delivery_keeps_a_differing_file_of_any_age() {
+    let (_dir, delivery) = volume();
+    write(&delivery.data, "same=1 unzipped=own");
+    fs::File::open(delivery.data.join("unzipped")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    for files in ["same=1 unzipped=1", "same=2 unzipped=1"] {
+        assert_eq!(deliver(&delivery, files), [PathBuf::from("unzipped")]);
+    }
+    assert_eq!(read(&delivery.data), "same=2 unzipped=own");
+}
+
+#[test]
+fn a_rollback_does_not_repeat_an_overwrite() {
+    let (_dir, mut delivery) = volume();
+    for (time, expected) in [(1, "a=1"), (1, "a=own"), (2, "a=1")] {
+        delivery.overwrite.clear();
+        deliver(&delivery, "a=2");
+        write(&delivery.data, "a=own");
+        delivery.overwrite.push(format!("{} {time}", file_list::digest_of_paths(&["a"])));
+        deliver(&delivery, "a=1");
+        assert_eq!(read(&delivery.data), expected);
+    }
+}

@@ -2,7 +2,10 @@
 
 use crate::storage::volumes::image_root::by_descriptor;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2, readlinkat};
-use proto::content_digest::{Algorithm, ContentDigest, Hasher};
+use proto::{
+    content_digest::{Algorithm, ContentDigest, Hasher},
+    file_list::Content,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -53,6 +56,16 @@ impl Summary {
 }
 
 impl Listing {
+    pub(super) fn into_contents(self) -> BTreeMap<String, Content> {
+        let content = |entry| match entry {
+            Entry::Directory => Content::Directory,
+            Entry::File { digest, .. } => Content::File(digest),
+            Entry::Symlink(target) => Content::Symlink(target),
+            Entry::Other => Content::Other,
+        };
+        self.0.into_iter().map(|(path, entry)| (path, content(entry))).collect()
+    }
+
     pub(super) fn summary(&self) -> Summary {
         let size = |entry: &Entry| if let Entry::File { size, .. } = entry { *size } else { 0 };
         let json = serde_json::to_vec(self).expect("the keys are strings");

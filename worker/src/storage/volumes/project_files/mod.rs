@@ -5,13 +5,15 @@
 //! <volume>/.project/<version>/_data          its directory; absent for the current version, which is `<volume>/_data`
 //! ```
 //!
-//! Versions are exchanged by renaming, and nothing is changed in place. During a rolling update the old tasks keep their
+//! Versions are exchanged by renaming, and only [`tracked`] changes files in place.
+//! During a rolling update the old tasks keep their
 //! directory, and if they write to it, it is never removed automatically.
 
 mod listing;
 mod seed_mark;
 #[cfg(test)]
 mod tests;
+mod tracked;
 
 use super::{
     DATA, MAKING, PROJECT, TransferError, Volumes, local, locked, named, sync,
@@ -165,8 +167,11 @@ impl Seed {
 }
 
 impl Volumes {
-    /// Compares a named volume, if it exists, with the project files that it was filled from.
+    /// Compares a named volume, if it exists, with the project files that it was filled from. A moved host path holds data.
     pub(crate) fn project_volume(&self, name: &str) -> Option<ProjectVolume> {
+        if name.starts_with('/') {
+            return self.moved_path(name).map(|_| ProjectVolume { digest: String::new(), has_data: true });
+        }
         named::check(name, &VolumeOptions::default()).ok()?;
         let dir = Some(self.named.join(name)).filter(|dir| dir.join(DATA).is_dir())?;
         let digest = Some(held_version(&dir)).filter(|name| name != EMPTY).unwrap_or_default();

@@ -1,8 +1,7 @@
 //! Extracts a volume's archive, with all metadata, into a new directory that no other process can enter.
 
 use super::{TransferError, disk_error};
-use crate::storage::volumes::delivery::marks;
-use crate::storage::volumes::image_root::by_descriptor;
+use crate::storage::volumes::{delivery::marks, image_root::by_descriptor};
 use build_core::compression::decompress;
 use nix::{
     errno::Errno,
