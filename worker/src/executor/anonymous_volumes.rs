@@ -1,8 +1,8 @@
 //! Updates a task's kept anonymous volumes when it starts. During its preparation, its predecessor may still write to them.
 
-use super::{mounts::with_declared, node::Node};
-use crate::blocking::blocking;
-use proto::model::{Mount, Task, anonymous_volumes::is_same_target};
+use super::{image_cache::ContainerImage, mounts::with_declared, node::Node};
+use crate::{blocking::blocking, storage::volumes::Origin};
+use proto::model::{Mount, MountKind, Task, anonymous_volumes::is_same_target};
 use std::{io, sync::Arc};
 use worker_core::{own_task::is_own, templates};
 
@@ -27,6 +27,9 @@ pub(super) async fn update(node: &Arc<Node>, task: Option<&Task>) -> Result<(), 
         if mount.is_adopted() {
             adopt(node, task, mount, name).await.map_err(failed)?;
         }
+        let image = node.image_cache.get(&node.images, task.id).await;
+        let image = image.ok_or_else(|| failed(io::Error::other("cannot read the task's image")))?;
+        deliver(node, image, mount, name).await.map_err(failed)?;
     }
     Ok(())
 }
@@ -50,8 +53,26 @@ async fn adopt(node: &Arc<Node>, task: &Task, mount: &Mount, name: &str) -> io::
     }
     let (volumes, volume) = (node.volumes.clone(), name.to_owned());
     let from = volumes.data_path(previous.id, index, None);
-    blocking(move || volumes.adopt_task_volume(&volume, &from)).await?;
+    if blocking(move || volumes.adopt_task_volume(&volume, &from)).await? {
+        // Records the old image's files, which would otherwise count as written by a container.
+        deliver(node, image, mount, name).await?;
+    }
     Ok(())
+}
+
+async fn deliver(node: &Arc<Node>, image: Arc<ContainerImage>, mount: &Mount, name: &str) -> io::Result<()> {
+    if matches!(&mount.kind, MountKind::Volume { options, .. } if options.no_copy) {
+        return Ok(());
+    }
+    let (volumes, name, target) = (node.volumes.clone(), name.to_owned(), mount.target.clone());
+    blocking(move || {
+        volumes.deliver_image(
+            &name,
+            &image.pinned.id,
+            Origin { layers: &image.pinned.layers, target: &target },
+        )
+    })
+    .await
 }
 
 fn predecessor<'a>(tasks: &'a [Task], task: &Task, target: &str) -> Option<&'a Task> {

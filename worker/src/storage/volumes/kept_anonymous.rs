@@ -1,10 +1,33 @@
 //! Changes the contents of a kept anonymous volume before its task starts. All functions block.
 
-use super::{DATA, MAKING, Volumes, copy, locked, sync, unwritten};
+use super::{DATA, MAKING, Origin, Volumes, copy, delivery::Delivery, image_root, locked, sync, unwritten};
 use std::{fs, io, path::Path};
+use tracing::warn;
 use worker_files::remove_tree;
 
 impl Volumes {
+    /// Applies the changes to the image's files since the last delivery. A file that a container has changed stays.
+    pub(crate) fn deliver_image(&self, name: &str, image_id: &str, origin: Origin) -> io::Result<()> {
+        let dir = self.named.join(name);
+        let _lock = locked(&dir)?;
+        let data = dir.join(DATA);
+        if Delivery::new(&data).is_done(image_id) {
+            return Ok(());
+        }
+        let was_unwritten = unwritten::is_unwritten(&dir, None);
+        let delivered = image_root::within(origin.layers, origin.target, |files| {
+            Delivery::new(&data).run(files, image_id)
+        });
+        let conflicts = delivered.map_err(io::Error::other)?.transpose()?.unwrap_or_default();
+        if let Some(first) = conflicts.first() {
+            let (count, first) = (conflicts.len(), first.display());
+            warn!(volume = name, count, %first, "keeping files that both a container and the image changed");
+        } else if was_unwritten {
+            unwritten::mark(&dir, origin);
+        }
+        Ok(())
+    }
+
     /// Moves the data directory of an exited task's volume into a named one, unless that has data. Returns whether it did.
     pub(crate) fn adopt_task_volume(&self, name: &str, from: &Path) -> io::Result<bool> {
         let dir = self.named.join(name);
