@@ -50,7 +50,7 @@ services:
     pre_start: [{}]
     secrets: [{}]
     ulimits: {NAME: {}}
-    volumes: [{bind: {}, tmpfs: {}, volume: {}}]
+    volumes: [{bind: {}, tmpfs: {}, volume: {}, x-backup: {}}]
     x-routes: [{tls: {}}]
 ";
 

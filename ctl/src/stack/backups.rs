@@ -1,6 +1,9 @@
-//! Converts the `x-backup` keys of volumes.
+//! Converts the `x-backup` keys of volumes and bind mounts.
 
-use super::spec::{name_of, scoped};
+use super::{
+    project_files::ProjectMount,
+    spec::{name_of, scoped},
+};
 use crate::parse::duration;
 use compose::{
     At, Finding, Report,
@@ -15,10 +18,8 @@ use std::{collections::HashMap, time::Duration};
 /// Returns the valid policies by the cluster names of their volumes, and reports the others.
 pub fn policies(project: &Project, stack: &str, report: &Report) -> HashMap<String, wire::BackupPolicy> {
     let mut policies = HashMap::new();
-    for volume in project.volumes.values() {
-        let Some(keys) = &volume.backup else { continue };
+    for (name, keys) in declared(project, stack) {
         let Some(policy) = convert(keys, project, stack, report) else { continue };
-        let name = name_of(stack, &volume.key, volume.name.as_ref(), volume.external);
         let policy = wire::BackupPolicy::from(&policy);
         if policies.insert(name, policy.clone()).is_some_and(|other| other != policy) {
             report.error(
@@ -29,6 +30,38 @@ pub fn policies(project: &Project, stack: &str, report: &Report) -> HashMap<Stri
         }
     }
     policies
+}
+
+/// Returns the `x-backup` keys, with the names of their volumes or host paths.
+fn declared<'a>(project: &'a Project, stack: &str) -> Vec<(String, &'a At<Backup>)> {
+    let volumes = project.volumes.values().filter_map(|volume| {
+        Some((name_of(stack, &volume.key, volume.name.as_ref(), volume.external), volume.backup.as_ref()?))
+    });
+    let mounts = project.services.values().flat_map(|service| &service.mounts);
+    volumes
+        .chain(
+            mounts.filter_map(|mount| Some((mount.source.as_ref()?.value.clone(), mount.backup.as_ref()?))),
+        )
+        .collect()
+}
+
+/// Moves the policies of project paths to the volumes or host paths that `spec` mounts in their place.
+pub fn follow_project_paths(
+    policies: &mut HashMap<String, wire::BackupPolicy>,
+    mounts: &[ProjectMount],
+    spec: &wire::StackSpec,
+) {
+    for ProjectMount { service, mount, .. } in mounts.iter().filter(|it| !it.mount.read_only) {
+        let planned =
+            spec.services.iter().filter_map(|it| it.spec.as_ref()).filter(|it| it.name == service.name);
+        let mut planned =
+            planned.filter_map(|it| it.task.as_ref()?.container.as_ref()).flat_map(|it| &it.mounts);
+        if let Some(new) = planned.find(|it| it.target == mount.target)
+            && let Some(policy) = policies.remove(&mount.source)
+        {
+            policies.insert(new.source.clone(), policy);
+        }
+    }
 }
 
 fn convert(keys: &At<Backup>, project: &Project, stack: &str, report: &Report) -> Option<BackupPolicy> {
@@ -73,8 +106,10 @@ fn convert(keys: &At<Backup>, project: &Project, stack: &str, report: &Report) -
 /// Returns the errors for a cluster whose leader would ignore the policies.
 pub fn unsupported(project: &Project, report: &Report) -> Vec<Finding> {
     let message = "the cluster cannot back up volumes yet: upgrade all managers, or remove the key";
-    let used = project.volumes.values().filter_map(|volume| volume.backup.as_ref());
-    used.map(|keys| report.finding(&keys.place, &keys.path, message)).collect()
+    declared(project, "")
+        .into_iter()
+        .map(|(_, keys)| report.finding(&keys.place, &keys.path, message))
+        .collect()
 }
 
 #[cfg(test)]
@@ -102,6 +137,19 @@ mod tests {
         assert_eq!(dump.to_string(), "@daily,keep=7d,mode=dump,service=shop_db");
         assert_eq!(dump.command, ["/bin/sh", "-c", "dump all"]);
         assert_eq!(dump.after, ["sync"]);
+    }
+
+    #[test]
+    fn only_a_writable_bind_mount_has_its_own_policy() {
+        let file = |mount: &str| {
+            format!(
+                "services: {{db: {{image: app, volumes: [{{{mount}, target: /a, x-backup: '@daily'}}]}}}}"
+            )
+        };
+        let (loaded, report) = loaded("f.yml", &[("f.yml", &file("type: bind, source: /srv/db"))]);
+        assert_eq!(Vec::from_iter(policies(&loaded.project, "shop", &report).into_keys()), ["/srv/db"]);
+        let (_, errors, _) = shop_of("f.yml", &[("f.yml", &file("type: volume"))]);
+        assert!(errors.concat().contains("only a writable bind mount"), "{errors:?}");
     }
 
     #[test]

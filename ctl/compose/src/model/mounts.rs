@@ -1,5 +1,6 @@
 //! `volumes` and `tmpfs` of a service.
 
+use super::Backup;
 use crate::{fields::Fields, place::At};
 use proto::{
     model::{TmpfsMountOptions, TmpfsOptionError, mount_options::ANYWHERE_LABEL},
@@ -23,6 +24,8 @@ pub struct Mount {
     pub tmpfs_mode: Option<At<u32>>,
     /// The other options, which all fit its type.
     pub options: Vec<At<MountOption>>,
+    /// The backup policy of a bind mount's source, from `x-backup`.
+    pub backup: Option<At<Backup>>,
 }
 
 /// An option for one type of mount.
@@ -98,6 +101,7 @@ pub(super) fn read(service: &Fields) -> Vec<Mount> {
             tmpfs_size: size.filter(|size| !size.ends_with('%')).map(|size| text.with(size.to_owned())),
             tmpfs_mode: mode.map(|mode| text.with(mode)),
             options: options.collect(),
+            backup: None,
         });
     }
     mounts
@@ -188,11 +192,16 @@ fn mount(fields: Fields) -> Option<Mount> {
             fields.report.warn(&other.place, &other.path, "ignored: the option is for another type of mount");
         }
     }
+    let backup = Backup::read(&fields, "x-backup");
+    if let Some(backup) = backup.as_ref().filter(|_| read_only || kind.as_deref() != Some(&MountKind::Bind)) {
+        let message = "only a writable bind mount has its own policy: for a volume, set x-backup in the top-level volumes";
+        fields.report.error(&backup.place, &backup.path, message);
+    }
     fields.accepted(&["consistency"]);
     fields.not_honoured(&[("image", "image mounts are not supported")]);
     if target.is_none() {
         fields.report.error(fields.place, &fields.path, "a mount target is required: add target: /PATH");
     }
     fields.finish();
-    Some(Mount { kind: kind?, source, target: target?, read_only, tmpfs_size, tmpfs_mode, options })
+    Some(Mount { kind: kind?, source, target: target?, read_only, tmpfs_size, tmpfs_mode, options, backup })
 }

@@ -10,7 +10,7 @@ use crate::{
     error::{CliError, ComposeErrors},
     output::quote,
     stack::{
-        NAMESPACE,
+        NAMESPACE, backups,
         project_files::{Archive, Plan, Survey, find},
     },
 };
@@ -72,6 +72,7 @@ pub async fn plan(
         plan.resolve(&survey, &check, response.get_ref(), args.overwrite_project_files);
     }
     plan.add_labels(spec);
+    backups::follow_project_paths(&mut request.volume_backups, &survey.mounts, spec);
     project::print_warnings(session, &plan.report);
     if plan.report.has_errors() {
         return Err(ComposeErrors(plan.report.errors()).into());
