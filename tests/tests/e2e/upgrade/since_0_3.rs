@@ -7,6 +7,7 @@ use crate::{
     volume_backups::{
         app::App,
         bucket::{Bucket, SECRET, WRITER, seaweedfs},
+        kinds::{Kinds, STACKS},
         newest, succeeded,
     },
 };
@@ -75,6 +76,30 @@ fn releases_project_files_snapshots_alerts_and_bridges_survive_an_upgrade() -> R
     for line in ["stack rm site", "stack rm app"] {
         shoal(&cluster, line)?;
     }
+    cluster.finish()
+}
+
+#[test]
+fn no_kind_of_storage_replaces_a_task_in_an_upgrade_or_the_next_deployment() -> Result<()> {
+    let Some(released) = program_before() else { return Ok(()) };
+    let (current, cluster) = (program()?, TestCluster::start_as(&released, 1, 1, &ANY_DISK)?);
+    cluster.tolerate_slow_restarts()?;
+    let kinds = Kinds::prepare(&cluster)?;
+    kinds.deploy(&released, "1")?;
+    kinds.write("old")?;
+    let tasks =
+        || STACKS.iter().map(|stack| cluster.running(&format!("{stack}_app"))).collect::<Result<Vec<_>>>();
+    let before = tasks()?;
+    for node in ["w1", "m1"] {
+        restart(&cluster, node, &current)?;
+    }
+    cluster.wait_until("the feature level has risen", SOON, || Ok(level(&cluster)? == FEATURE_LEVEL))?;
+    kinds.expect("old", "first")?;
+    kinds.deploy(&current, "1")?;
+    assert_eq!(tasks()?, before);
+    kinds.deploy(&current, "2")?;
+    kinds.expect("old", "first")?;
+    shoal(&cluster, "stack rm server laptop")?;
     cluster.finish()
 }
 

@@ -3,8 +3,10 @@
 pub(crate) mod app;
 pub(crate) mod bucket;
 mod databases;
+mod events;
 mod faults;
 mod gate;
+pub(crate) mod kinds;
 mod lifecycle;
 mod nodes;
 mod offsite;
@@ -13,6 +15,7 @@ mod shop;
 use crate::routes::shoal;
 use anyhow::{Context, Result, ensure};
 use std::{
+    fs,
     path::PathBuf,
     process::{Child, Output},
 };
@@ -51,4 +54,10 @@ pub(crate) fn newest(cluster: &TestCluster, volume: &str, field: &str) -> Result
 /// Returns the nodes of a service's running tasks.
 fn nodes_of(cluster: &TestCluster, service: &str) -> Result<Vec<String>> {
     Ok(cluster.running(service)?.into_iter().map(|(_, node, _)| node).collect())
+}
+
+/// Powers a node off, and deletes its data directory.
+fn erase(cluster: &TestCluster, node: &str) -> Result<()> {
+    cluster.on(cluster.node(node).power_off())?;
+    Ok(fs::remove_dir_all(cluster.node(node).data_dir())?)
 }

@@ -2,7 +2,7 @@
 
 use super::{
     bucket::{Bucket, SECRET, WRITER, seaweedfs},
-    data_dir, failed,
+    data_dir, erase, failed,
     gate::Gate,
     newest, nodes_of, spawn, succeeded,
 };
@@ -12,7 +12,7 @@ use crate::{
     shop::{fixture::Shop, forget_neighbors, join},
 };
 use anyhow::{Context, Result, ensure};
-use std::{fs, path::Path};
+use std::path::Path;
 use tests::cluster::{SOON, TestCluster};
 
 const DATABASE: &str = "shop_pgdata";
@@ -125,9 +125,4 @@ fn await_rows(cluster: &TestCluster, directory: &Path, rows: &str) -> Result<()>
         ensure!(found == rows, "they have {found:?}, not {rows:?}");
         Ok(true)
     })
-}
-
-fn erase(cluster: &TestCluster, node: &str) -> Result<()> {
-    cluster.on(cluster.node(node).power_off())?;
-    Ok(fs::remove_dir_all(cluster.node(node).data_dir())?)
 }
