@@ -2,13 +2,22 @@
 
 use crate::{
     queries::failover::{SUBSTITUTE_MARK, is_substitute},
-    state::{Change, NewTask, State},
-    testing::{TestHarness, service},
+    state::{
+        Change, NewTask, State,
+        records::{
+            backups::{BackupChange, StoredPolicy},
+            releases::{Release, RouteCheck},
+            volumes::{Storage, VolumeChange, VolumeRecord},
+        },
+    },
+    testing::{TestHarness, service, stack},
     updater::new_service,
 };
 use proto::model::{DesiredState, Id, SlotKey};
 
-/// Adds a service with a substitute.
+const STORAGE: [(&str, Storage); 2] = [("bound", Storage::HostDirectory), ("/moved", Storage::Moved)];
+
+/// Adds a substitute, a task with the health grace, route checks, host directories and a policy that covers them.
 pub(super) fn add(harness: &mut TestHarness) {
     let (id, at) = (Id::from_bits(14_000_000), harness.now);
     harness.change(Change::PutService(Box::new(new_service(id, service("substituted").build(), at))));
@@ -22,9 +31,66 @@ pub(super) fn add(harness: &mut TestHarness) {
         at,
         moved: None,
     }));
+    add_storage(harness);
+    add_release(harness);
+}
+
+fn add_storage(harness: &mut TestHarness) {
+    let node = harness.state.nodes().next().unwrap().clone();
+    let records = STORAGE
+        .map(|(name, storage)| VolumeChange::Put(VolumeRecord { storage, ..VolumeRecord::new(name, &node) }));
+    harness.change(Change::ChangeVolumes(records.into()));
+    let policy = StoredPolicy {
+        policy: "@daily".parse().unwrap(),
+        stack: None,
+        since: harness.now,
+        covers_all_storage: true,
+    };
+    harness.change(Change::ChangeBackups(vec![BackupChange::SetPolicy {
+        volume: None,
+        policy: Some(Box::new(policy)),
+    }]));
+}
+
+fn add_release(harness: &mut TestHarness) {
+    let (task, at) = (Id::from_bits(14_000_002), harness.now);
+    harness
+        .release(stack("checked").service(service("checked_db")), Default::default(), Default::default())
+        .unwrap();
+    let name = "checked_db".parse().unwrap();
+    let (service, node) =
+        (harness.state.service_named(&name).unwrap().id, harness.state.nodes().next().unwrap().id);
+    let (slot, desired) = (SlotKey::Replica(1), DesiredState::Running);
+    harness.change(Change::CreateTask(NewTask {
+        id: task,
+        service,
+        slot,
+        node: None,
+        desired,
+        start_after: None,
+        at,
+        moved: None,
+    }));
+    harness.change(Change::AssignTask { task, node, at, addresses: Vec::new(), generic: Default::default() });
+
+    let stack = harness.state.stack_named(&"checked".parse().unwrap()).unwrap().id;
+    let mut release = Release::clone(&harness.state.releases(stack)[0]);
+    let failed = RouteCheck::Failed { service: name, reason: "5xx".into() };
+    for check in [RouteCheck::Pending, RouteCheck::Counting(at), RouteCheck::Passed, failed] {
+        (release.number, release.progress.route_check) = (release.number + 1, Some(check));
+        harness.change(Change::AddRelease { stack, release: Box::new(release.clone()) });
+    }
 }
 
 /// Asserts that a state contains the data of [`add`].
 pub(super) fn assert_present(state: &State) {
     assert!(state.tasks().any(|task| is_substitute(task)));
+    assert!(state.task(Id::from_bits(14_000_002)).unwrap().health_grace);
+    assert!(state.backups().default_policy.as_ref().unwrap().covers_all_storage);
+    assert!(
+        state.stacks().any(|stack| state.latest_release(stack.id).is_some_and(|it| it.has_broken_routes()))
+    );
+    for (name, storage) in STORAGE {
+        assert_eq!(state.volumes_named(name).next().unwrap().storage, storage);
+    }
 }

@@ -195,7 +195,7 @@ fn states_of_earlier_programs_are_read_whole() {
         }
         assert_eq!(
             (state.nodes().count(), state.payloads().count(), state.stacks().count()),
-            (4, 1, 1 + usize::from(level >= 13))
+            (4, 1, 1 + usize::from(level >= 13) + usize::from(level >= 14))
         );
         assert_eq!(state.networks().count(), 3);
         // Level 6 added users and the audit log.
