@@ -1,7 +1,7 @@
 //! Finds the nodes on which a task has its data.
 //!
 //! A slot that has run returns to the copies that it is bound to. Any other task looks for an existing copy of each claim, and
-//! for the services that it shares one with. The user's view of these rules is in `docs/guides/volumes.md`.
+//! for the services that it shares one with. The user's view of these rules is in `docs/reference/volumes.md`.
 
 use super::{Sharing, pending_adoption, sharing::must_spread};
 use crate::{
