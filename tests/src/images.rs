@@ -132,7 +132,7 @@ pub fn skopeo_copy(from: &str, to: &str) -> Result<()> {
 
 /// Returns the archive of `example:VERSION`, `example:broken` or `example:base`, which `make-image` creates once.
 pub fn example(version: &str) -> Result<PathBuf> {
-    made_once("make-image", &format!("example-{version}"), |make| {
+    made_once("example/make-image", &format!("example-{version}"), |make| {
         if matches!(version, "broken" | "base") {
             make.arg(format!("--{version}"));
         }
@@ -142,22 +142,27 @@ pub fn example(version: &str) -> Result<PathBuf> {
 
 /// Returns the archive of `example-NAME:1`, which `make-database` creates once.
 pub fn database(name: &str) -> Result<PathBuf> {
-    made_once("make-database", &format!("database-{name}"), |make| make.arg(name))
+    made_once("example/make-database", &format!("database-{name}"), |make| make.arg(name))
 }
 
 /// Returns the archive of `example-python:1`, which `make-python` creates once.
 pub fn python() -> Result<PathBuf> {
-    made_once("make-python", "python", |make| make)
+    made_once("example/make-python", "python", |make| make)
 }
 
-/// Returns the archive that a script in `deploy/example` writes. It is cached for all tests until that script changes.
+/// Returns the archive of `example-wordpress-NAME:1`, which `deploy/wordpress/make-image` creates once.
+pub fn wordpress(name: &str) -> Result<PathBuf> {
+    made_once("wordpress/make-image", &format!("wordpress-{name}"), |make| make.arg(name))
+}
+
+/// Returns the archive that a script in `deploy` writes. It is cached for all tests until that script changes.
 fn made_once(
     script: &str,
     name: &str,
     configure: impl FnOnce(&mut Command) -> &mut Command,
 ) -> Result<PathBuf> {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the crate has no workspace")?;
-    let script = workspace.join("deploy/example").join(script);
+    let script = workspace.join("deploy").join(script);
     let folder = workspace.join("target/test-images");
     fs::create_dir_all(&folder)?;
     let path = folder.join(format!("{name}-{:.12}.tar", digest(&fs::read(&script)?)));

@@ -106,6 +106,7 @@ mod usage;
 mod views;
 mod volume_backups;
 mod volumes;
+mod wordpress;
 mod writers;
 
 mod engine_cli;

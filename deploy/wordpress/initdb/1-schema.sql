@@ -1,0 +1,1 @@
+CREATE TABLE subscribers (email VARCHAR(100) PRIMARY KEY);

@@ -1,0 +1,1 @@
+INSERT INTO subscribers VALUES ('ada@example.test'), ('bob@example.test');
