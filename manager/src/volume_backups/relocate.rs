@@ -1,10 +1,16 @@
 //! Moves volumes: copies them while their services run, stops those, and sends the rest.
 
 use super::{checks, driver::Driver, millis, steps::hostname};
-use manager_core::state::records::backups::{OperationKind, Phase};
-use proto::wire::{
-    VolumeStepResult,
-    volume_step::{Discard, Kind, Pass, Transfer},
+use manager_core::{
+    backups::bound_directory,
+    state::records::backups::{OperationKind, Phase},
+};
+use proto::{
+    model::host_path::MOVED_FROM_LABEL,
+    wire::{
+        VolumeStepResult,
+        volume_step::{Discard, Kind, Pass, Transfer},
+    },
 };
 use std::time::Duration;
 use tokio::time::Instant;
@@ -35,7 +41,15 @@ impl Driver<'_> {
             self.stop_tasks().await?;
             self.transfer(Pass::Stopped, "final pass", None).await?;
         }
-        let labels = self.names().iter().map(|name| checks::labels(&source, name)).collect();
+        let mut labels = Vec::new();
+        for name in self.operation.names() {
+            let mut own = checks::labels(&source, name);
+            // Without this label, the target would reject every mount of the volume.
+            if let Some(directory) = bound_directory(&self.state(), name, self.operation.source) {
+                own.entry(MOVED_FROM_LABEL.to_owned()).or_insert_with(|| directory.to_owned());
+            }
+            labels.push(own);
+        }
         self.switch(labels).await
     }
 

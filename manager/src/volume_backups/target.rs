@@ -69,7 +69,7 @@ impl Driver<'_> {
             let commit = Commit {
                 volume: operation.target_name(volume).to_owned(),
                 keep_as,
-                in_place: operation.is_in_place(),
+                in_place: backups::overwrites(&self.state(), operation, &volume.name),
                 labels: labels.into_iter().collect(),
             };
             if self.commit_staging(&commit).await?.is_kept {

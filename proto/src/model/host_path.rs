@@ -3,6 +3,8 @@
 use crate::content_digest::{Algorithm, ContentDigest};
 use std::path::Path;
 
+/// The label with the host directory that a volume bound before it was moved. Mounts that name this device get the volume.
+pub const MOVED_FROM_LABEL: &str = "shoal.moved-from";
 /// How much of a path's end appears in its storage name.
 const SLUG_CHARS_MAX: usize = 64;
 const HASH_DIGITS: usize = 16;

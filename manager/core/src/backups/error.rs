@@ -30,6 +30,10 @@ pub enum BackupError {
     Nested { path: String, root: String },
     #[error("node {0} cannot copy host directories: upgrade it and all managers, and finalize the upgrade")]
     NoHostDirectories(String),
+    #[error(
+        "service {service} reads {path} through {parent}, which would stay behind: mount the parent writable, so that both move, or mount its parts separately"
+    )]
+    SeenThroughParent { service: Name, path: String, parent: String },
     #[error("only an admin may set the cluster's default backup policy")]
     DefaultDenied,
     #[error("volume {0} was not found: list the volumes with `shoal volume ls --cluster`")]

@@ -55,7 +55,9 @@ pub use runners::runners;
 pub use schedule::{Due, check_part, next_due};
 pub use select::{find_operation, find_snapshot};
 pub use status::{describe, list};
-pub use switch::{due_retirements, record_removed, record_renamed, replaced_name, switch};
+pub use switch::{
+    bound_directory, due_retirements, overwrites, record_removed, record_renamed, replaced_name, switch,
+};
 
 use crate::state::{Change, Transaction, records::backups::BackupChange};
 

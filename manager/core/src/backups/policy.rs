@@ -10,7 +10,7 @@ use super::{
 use crate::{
     queries::{
         backups::set_of,
-        host_directories::{is_outside_project, is_volume},
+        host_directories::{is_outside_project, is_volume, root_of},
         ownership::mounting_stacks,
     },
     state::{
@@ -58,7 +58,13 @@ pub(super) fn stored_policy<'a>(state: &'a State, name: &str, node: NodeId) -> O
         })
     };
     let named = |key: &str| backups.policies.get(key).map(|stored| &**stored).filter(applies);
-    let templated = || slots.iter().find_map(|it| it.mounts_of(name).find_map(|(source, _)| named(source)));
+    // Another stack's path below this one is a volume of its own.
+    let is_part = |source: &str| root_of(state, source, node).is_none_or(|root| root.name == name);
+    let templated = || {
+        slots.iter().find_map(|it| {
+            it.mounts_of(name).find_map(|(source, _)| named(source).filter(|_| is_part(&it.expand(source))))
+        })
+    };
     let is_anonymous =
         slots.iter().any(|it| it.mounts_of(name).any(|(_, mount)| mount.kept_anonymous().is_some()));
     let covers = |default: &&StoredPolicy| {

@@ -26,7 +26,7 @@ use crate::{
         },
         invariants::holds::Mounter,
         records::{
-            backups::Operation,
+            backups::{Operation, OperationVolume},
             volumes::{Contents, Owner, Storage, VolumeRecord},
         },
     },
@@ -35,6 +35,7 @@ use crate::{
 };
 use proto::model::{
     DesiredState, NodeId, ServiceId, SlotKey, TaskState, TaskStatus, Timestamp, host_path::contains,
+    stack::stack_of,
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -154,11 +155,29 @@ pub(super) fn check(state: &State, operation: &Operation, now: Timestamp) -> Res
         {
             return Err(BackupError::Apart { volume: name.clone(), other });
         }
+        check_parents(state, operation, volume)?;
         mounters(state, name, source)
             .into_iter()
             .try_for_each(|mounter| check_slot(mounter, name, operation))?;
     }
     try_scheduling(state, operation, now)
+}
+
+/// Rejects leaving a service of the same stack behind that sees a host path through a parent, and would see outdated files.
+fn check_parents(state: &State, operation: &Operation, volume: &OperationVolume) -> Result<(), BackupError> {
+    let Owner::Stack(stack) = &volume.owner else { return Ok(()) };
+    let tasks =
+        state.tasks_on(operation.source).filter(|task| is_live(task) && is_ready(state, operation.source));
+    for task in tasks.filter(|task| stack_of(&task.spec.labels) == Some(stack.as_str())) {
+        let stays = |path: &&str| {
+            contains(path, &volume.name) && !operation.names().any(|moved| contains(moved, path))
+        };
+        if let Some(parent) = claims(&task.spec).map(|claim| claim.source).find(stays) {
+            let (service, path) = (task.spec.name.clone(), volume.name.clone());
+            return Err(BackupError::SeenThroughParent { service, path, parent: parent.to_owned() });
+        }
+    }
+    Ok(())
 }
 
 /// Checks what ties a slot to its node, even if it has no task now.

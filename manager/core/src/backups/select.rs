@@ -64,7 +64,9 @@ pub(super) fn check_whole(state: &State, name: &str, node: NodeId) -> Result<(),
 }
 
 pub(super) fn check_access(state: &State, user: Option<&User>, volume: &str) -> Result<(), BackupError> {
-    if state.volumes_named(volume).any(|copy| copy.status == Status::Used && needs_request(state, copy)) {
+    let is_used = state.volumes_named(volume).any(|copy| copy.status == Status::Used);
+    let mut current = state.volumes_named(volume).filter(|copy| !is_used || copy.status == Status::Used);
+    if current.any(|copy| needs_request(state, copy)) {
         check_admin(user, volume)?;
     }
     if user.is_none_or(|user| is_own_volume(user, state, volume)) {

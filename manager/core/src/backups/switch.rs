@@ -21,7 +21,7 @@ use crate::{
     },
     volumes::check_removal,
 };
-use proto::model::{NodeId, Timestamp, host_path::is_host_path, volume_backup::kept_name};
+use proto::model::{MountKind, NodeId, Timestamp, host_path::is_host_path, volume_backup::kept_name};
 
 /// Returns the name of the volume that receives the data which a commit replaces; empty if there must be none.
 pub fn replaced_name(operation: &Operation, volume: &OperationVolume) -> String {
@@ -31,12 +31,24 @@ pub fn replaced_name(operation: &Operation, volume: &OperationVolume) -> String 
     }
 }
 
+/// Returns the host directory that the services' mounts of a volume bind on a node.
+pub fn bound_directory<'a>(state: &'a State, name: &str, node: NodeId) -> Option<&'a str> {
+    let mut mounts = super::mounts::mounters(state, name, node).into_iter().flat_map(|it| it.mounts_of(name));
+    mounts.find_map(|(_, mount)| match &mount.kind {
+        MountKind::Volume { options, .. } => options.host_directory(),
+        MountKind::Bind { .. } | MountKind::Tmpfs { .. } => None,
+    })
+}
+
 /// Returns the first volume whose host directory an operation overwrites.
 pub(super) fn overwritten_directory<'a>(state: &State, operation: &'a Operation) -> Option<&'a str> {
-    let is_directory = |name: &&str| {
-        state.volume(name, operation.target).map_or(is_host_path(name), VolumeRecord::is_host_directory)
-    };
-    operation.names().find(is_directory).filter(|_| operation.is_in_place())
+    operation.names().find(|name| overwrites(state, operation, name))
+}
+
+/// Returns whether an operation overwrites the host directory of one of its volumes.
+pub fn overwrites(state: &State, operation: &Operation, name: &str) -> bool {
+    operation.is_in_place()
+        && state.volume(name, operation.target).map_or(is_host_path(name), VolumeRecord::is_host_directory)
 }
 
 pub(super) fn retirement(
@@ -99,6 +111,12 @@ pub fn switch(
                 format!("node {node} keeps its copy as volume {}{period}", old.keep_as)
             });
             changes.push(BackupChange::PutRetirement(old));
+        } else if source != target && is_host_path(&volume.name) {
+            notes.push(format!(
+                "the data of {} is now in the data directory of node {}; any files at that path are unused",
+                volume.name,
+                hostname(state, target)
+            ));
         }
         if let Some(mut set) = volume.set.and_then(|id| state.backups().set(id)).cloned() {
             (set.node, set.hostname) = (target, hostname(state, target));

@@ -18,8 +18,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The label with the host directory that a volume bound before it was moved. Mounts that name this device get the volume.
-pub(super) const MOVED_FROM_LABEL: &str = "shoal.moved-from";
+pub(super) use proto::model::host_path::MOVED_FROM_LABEL;
+
 /// The empty file next to [`FILE_NAME`] in the copy of a host path that is a single file. Snapshots contain it.
 pub(super) const FILE_MARK: &str = ".shoal-file";
 /// The start of the name of a host path's directory.

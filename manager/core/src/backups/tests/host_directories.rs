@@ -87,6 +87,21 @@ fn no_default_covers_a_path_outside_the_project_and_one_from_0_3_covers_no_path(
 }
 
 #[test]
+fn the_policy_of_a_path_does_not_cover_its_parent_in_another_stack() {
+    let mut cluster = Cluster::with(db().mount(bind(PATH)));
+    for node in 2..=4 {
+        cluster.harness.drain(id(node));
+    }
+    cluster.harness.create(service("blog_web").of_stack("blog").mount(bind(NESTED)));
+    cluster.harness.settle();
+    cluster.set_policy(NESTED, "@daily");
+    assert_eq!(
+        [PATH, NESTED].map(|path| policy_of(&cluster.harness.state, path, id(1)).is_some()),
+        [false, true]
+    );
+}
+
+#[test]
 fn only_an_admin_starts_copying_a_directory_or_restores_into_it() {
     let (mut cluster, _) = Cluster::with_path(false);
     let operator = User {
@@ -106,4 +121,13 @@ fn only_an_admin_starts_copying_a_directory_or_restores_into_it() {
     cluster.store(taken);
     assert_eq!(cluster.request(Some(&operator), PATH, restore_on("")), denied);
     assert!(cluster.request(None, PATH, restore_on("")).is_ok());
+}
+
+#[test]
+fn a_path_does_not_leave_a_reader_of_its_parent_behind() {
+    let (mut cluster, _) = Cluster::with_path(true);
+    let reader = cluster.harness.create(service("shop_files").of_stack("shop").mount(bind("/srv/shop")));
+    cluster.harness.update(reader, |spec| spec.task.container.mounts[0].read_only = true);
+    cluster.harness.settle();
+    assert!(matches!(cluster.start(move_to("node-2")), Err(BackupError::SeenThroughParent { .. })));
 }
