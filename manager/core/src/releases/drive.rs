@@ -165,7 +165,13 @@ impl Driver<'_> {
                 transaction.changes = verdict::stop_step(state, service, &failure.reason, moment.now);
             }
         }
-        if release.options.rollback_on_failure {
+        if release.options.rollback_on_failure
+            && let Some(writer) = route_check::unprobed_writer(state, release)
+        {
+            failure.reason += &format!(
+                "; the stack was not rolled back: {writer} has no health check, and may be importing or recovering data"
+            );
+        } else if release.options.rollback_on_failure {
             let origin =
                 Origin { message: format!("release {} failed", release.number), ..release.origin.clone() };
             let kept: BTreeSet<Name> = stacks::services_of(state, stack)

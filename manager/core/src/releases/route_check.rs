@@ -9,13 +9,14 @@ use super::verdict;
 use crate::{
     state::{
         Change, Expect, ObjectId, State, Transaction,
+        derived::{claims::named_sources, health_grace::is_writable_data},
         records::releases::{Progress, Release, RouteCheck},
     },
     updater::error_rates::{ErrorRates, RESPONSES_MIN, Responses, Window, has_risen},
 };
 use proto::model::{
-    FailureAction, Name, Service, ServiceId, ServiceSpec, Timestamp, cluster::STORAGE_LEVEL,
-    rollout::MAX_ERROR_RISE,
+    FailureAction, Mount, MountKind, Name, Service, ServiceId, ServiceSpec, Timestamp,
+    cluster::STORAGE_LEVEL, rollout::MAX_ERROR_RISE,
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -142,4 +143,30 @@ fn suspect(release: &Release, routed: &Name) -> Option<Name> {
         .filter(|spec| spec.name != *routed && release.progress.services.contains_key(&spec.name))
         .min_by_key(|spec| verdict::runs_once(&release.spec, spec))
         .map(|spec| spec.name.clone())
+}
+
+/// Returns a changed service whose slow start may have failed the check, and which a rollback could stop in a data migration.
+///
+/// It writes data, and neither a probe nor a route's port shows that it is ready. Files that a routed service mounts too, as nginx
+/// does those of PHP-FPM, are not a database's.
+pub(super) fn unprobed_writer<'a>(state: &State, release: &'a Release) -> Option<&'a Name> {
+    let specs = || release.spec.services.iter().map(|one| &one.spec);
+    let served: Vec<&str> =
+        specs().filter(|it| it.is_routed()).flat_map(named_sources).map(|(source, _)| source).collect();
+    let is_served = |mount: &Mount| match &mount.kind {
+        MountKind::Bind { source, .. } | MountKind::Volume { name: Some(source), .. } => {
+            served.contains(&source.as_str())
+        }
+        _ => false,
+    };
+    let is_unprobed = |name: &Name| {
+        state.service_named(name).is_some_and(|service| {
+            state.tasks_of(service.id).any(|task| task.is_runnable() && task.status.health.is_none())
+        })
+    };
+    specs()
+        .filter(|it| release.has_broken_routes() && release.progress.services.contains_key(&it.name))
+        .filter(|it| !it.is_routed() && !it.mode.is_job() && is_unprobed(&it.name))
+        .find(|it| it.task.container.mounts.iter().any(|mount| is_writable_data(mount) && !is_served(mount)))
+        .map(|it| &it.name)
 }

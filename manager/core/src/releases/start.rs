@@ -11,6 +11,7 @@ use crate::{
     },
     state::{
         Change, Expect, ObjectId, State, Transaction,
+        derived::health_grace::has_starting_writer,
         records::releases::{Options, Origin, Outcome, Phase, Progress, Release, RouteCheck},
     },
 };
@@ -77,6 +78,11 @@ pub fn deploy(
         release.awaited_tasks = known.map(|stack| running_steps(state, stack)).unwrap_or_default();
     }
     release.progress = follow(state, &whole, &release.spec, latest, now, |_| Phase::Waiting);
+    // A rollback that skipped a writer has succeeded without it.
+    for writer in services(state, &release.spec).filter(|it| has_starting_writer(state, it)) {
+        let name = &writer.spec.name;
+        release.progress.services.entry(name.clone()).or_insert(batch::applied_phase(&whole, name, now));
+    }
     if options.is_ordered {
         // An unchanged step that has not completed holds back its dependents too.
         for step in services(state, &release.spec).filter(|it| order::is_step(&release.spec, &it.spec.name)) {

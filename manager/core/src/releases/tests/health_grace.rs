@@ -97,3 +97,13 @@ fn a_writer_that_exits_is_rolled_back() {
     shop.deploy(blog(BROKEN_IMAGE, "app:1"), ORDERED);
     assert_eq!(shop.running("db"), ["db:1"]);
 }
+
+#[test]
+fn deploying_again_does_not_succeed_while_a_skipped_writer_is_starting() {
+    let mut shop = Shop::empty();
+    shop.deploy(stack("shop").service(service("web").image("app:1")), ORDERED);
+    shop.deploy(blog(SLOW_IMAGE, "app:2"), ROLLS_BACK);
+    shop.0.run_for(Duration::from_secs(700));
+    shop.deploy(blog(SLOW_IMAGE, "app:2"), ORDERED);
+    assert!(!shop.latest().has_succeeded());
+}

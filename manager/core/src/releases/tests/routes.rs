@@ -100,3 +100,19 @@ fn a_release_succeeds_if_the_reports_end() {
     site.shop.wait();
     assert!(site.shop.latest().has_succeeded());
 }
+
+#[test]
+fn a_writer_without_a_health_check_is_rolled_back_only_if_the_route_serves_its_files() {
+    for (volume, rolls_back) in [("rows", false), ("html", true)] {
+        let nginx = service("nginx").route("shop.test", 80).volume("html");
+        let app = |image: &str| {
+            stack("shop").service(nginx.clone()).service(service("php").volume(volume).image(image))
+        };
+        let mut site = Site::new();
+        site.shop.deploy(app("app:1"), ORDERED);
+        site.serve(10, 0);
+        site.start(app("app:2"), Options { rollback_on_failure: true, ..ORDERED });
+        site.serve(30, 10);
+        assert_eq!(site.shop.failure(3).rolled_back_by.is_some(), rolls_back, "{volume}");
+    }
+}

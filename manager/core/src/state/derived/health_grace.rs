@@ -3,11 +3,11 @@
 //! Compose never kills an unhealthy container, so the checks in Compose files leave no time for an import or a recovery. The grace
 //! belongs to the task and not to its spec, so existing stacks get it without an update.
 
-use super::claims::claims;
+use super::claims::Claim;
 use crate::state::State;
 use proto::model::{
-    FailureAction, Mount, MountKind, ProbeKind, RolloutState, Service, ServiceSpec, Stack, Task, TaskState,
-    cluster::STORAGE_LEVEL,
+    FailureAction, Mount, MountKind, ProbeKind, RolloutState, Service, ServiceSpec, Stack, Task, TaskReason,
+    TaskState, cluster::STORAGE_LEVEL,
 };
 
 /// Returns whether a task that is being assigned gets the grace.
@@ -38,20 +38,21 @@ pub(crate) fn has_starting_writer(state: &State, service: &Service) -> bool {
     let has_check =
         !matches!(service.spec.task.container.health.kind, ProbeKind::Image | ProbeKind::Disabled);
     state.tasks_of(service.id).any(|task| {
+        let awaits_port = task.status.reason == Some(TaskReason::NotListening);
         task.health_grace
             && task.task_version == service.task_version
             && task.is_runnable()
             && task.status.state == TaskState::Starting
-            && task.status.health.as_ref().map_or(has_check, |health| !health.ready)
+            && task.status.health.as_ref().map_or(has_check || awaits_port, |health| !health.ready)
             && writes_data(&task.spec)
     })
 }
 
 fn writes_data(spec: &ServiceSpec) -> bool {
-    let holds_data = |mount: &Mount| match &mount.kind {
-        MountKind::Volume { .. } => true,
-        MountKind::Bind { source, .. } => claims(spec).any(|claim| claim.source == source.as_str()),
-        MountKind::Tmpfs { .. } => false,
-    };
-    spec.task.container.mounts.iter().any(|mount| !mount.read_only && holds_data(mount))
+    spec.task.container.mounts.iter().any(is_writable_data)
+}
+
+/// Returns whether a mount is a writable volume, or a writable host path with application data.
+pub(crate) fn is_writable_data(mount: &Mount) -> bool {
+    !mount.read_only && (matches!(mount.kind, MountKind::Volume { .. }) || Claim::of(mount).is_some())
 }

@@ -2,7 +2,7 @@
 
 use super::{Action, Now, TaskMachine, Work};
 use crate::listeners;
-use proto::model::{TaskReason, TaskState};
+use proto::model::{MountKind, TaskReason, TaskState};
 
 impl TaskMachine {
     /// Whether connections may lead to it that are to end before it does. One that the managers do not
@@ -32,7 +32,8 @@ impl TaskMachine {
         if !listeners::requires_route_port(&self.task.spec) {
             return self.runs(pid, &format!("started, though {}", self.unheard()), now);
         }
-        let Some(deadline) = listeners::route_deadline(&self.task.spec) else {
+        let Some(deadline) = listeners::route_deadline(&self.task.spec).filter(|_| !self.may_be_importing())
+        else {
             let until = now.elapsed.saturating_add(listeners::longest_patience(&[]));
             self.work = Work::Awaiting { pid, until };
             return;
@@ -43,6 +44,14 @@ impl TaskMachine {
              0.0.0.0 instead of localhost, or allow more time with a startup probe",
             ports.join(" or ")
         ));
+    }
+
+    /// Returns whether the health grace covers the wait for a listener: without a probe, nothing else shows that an import has ended.
+    fn may_be_importing(&self) -> bool {
+        let mut mounts = self.task.spec.task.container.mounts.iter();
+        self.task.health_grace
+            && !self.probing.has_probes
+            && mounts.any(|mount| !mount.read_only && !matches!(mount.kind, MountKind::Tmpfs { .. }))
     }
 
     /// Says what a container that was started is waited for to do.

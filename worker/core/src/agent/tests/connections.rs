@@ -66,7 +66,10 @@ fn a_task_that_clients_may_wait_for_runs_when_it_listens_somewhere() {
 }
 
 fn agent_with_route(progress_deadline_secs: u64) -> Agent {
-    let mut task = served(DesiredState::Running);
+    start_with_route(served(DesiredState::Running), progress_deadline_secs)
+}
+
+fn start_with_route(mut task: Task, progress_deadline_secs: u64) -> Agent {
     let spec = Arc::make_mut(&mut task.spec);
     spec.update.progress_deadline = Duration::from_secs(progress_deadline_secs);
     spec.ports.clear();
@@ -89,6 +92,19 @@ fn a_routed_task_that_never_listens_fails_at_its_deadline() {
         agent.handle(step(1, exited(0)), at(due + 1));
         let failed = status(&agent, 1);
         assert_eq!((failed.state, failed.reason), (TaskState::Failed, Some(TaskReason::NotListening)));
+    }
+}
+
+#[test]
+fn only_a_writer_with_the_health_grace_outlasts_the_deadline_of_its_route() {
+    for (has_grace, read_only, stops) in [(true, false, false), (true, true, true), (false, false, true)] {
+        let mut task = served(DesiredState::Running);
+        task.unusual.health_grace = has_grace;
+        let kind = proto::model::MountKind::Volume { name: None, options: Default::default() };
+        let mount = proto::model::Mount { target: "/data".into(), read_only, kind };
+        Arc::make_mut(&mut task.spec).task.container.mounts = vec![mount];
+        let actions = done(start_with_route(task, 3).handle(Event::Tick, at(3020)));
+        assert_eq!(actions.contains(&Action::Stop(id(1))), stops, "{has_grace} {read_only}");
     }
 }
 
