@@ -20,6 +20,7 @@ use crate::{
         derived::tasks::{holds_node, is_live},
     },
     updater::preflight,
+    volumes::adoption_source,
 };
 use proto::model::{DesiredState, Service, Task, TaskState};
 use std::cmp::Reverse;
@@ -39,7 +40,7 @@ pub(crate) fn decide(state: &State, scope: &Scope) -> Decision {
                 decision.propose(unchanged(service), [change]);
             }
             forget_removed(state, &slot, &mut decision);
-            trim_history(state, &slot, limit, &mut decision);
+            trim_history(state, service, &slot, limit, &mut decision);
         }
     }
     decision
@@ -83,7 +84,13 @@ fn forget_removed(state: &State, slot: &SlotTasks<'_>, decision: &mut Decision) 
     }
 }
 
-fn trim_history(state: &State, slot: &SlotTasks<'_>, limit: usize, decision: &mut Decision) {
+fn trim_history(
+    state: &State,
+    service: &Service,
+    slot: &SlotTasks<'_>,
+    limit: usize,
+    decision: &mut Decision,
+) {
     let is_history = |task: &&Task| {
         task.desired == DesiredState::Shutdown
             && task.status.state >= TaskState::Assigned
@@ -97,7 +104,9 @@ fn trim_history(state: &State, slot: &SlotTasks<'_>, limit: usize, decision: &mu
         .first()
         .is_some_and(|last| last.preflight && slot.live().all(|task| slots::age(task) < slots::age(last)));
     let kept = if slot.live().next().is_some() && !is_blocked { limit } else { limit.max(1) };
-    for task in history.into_iter().skip(kept) {
+    // Its node would delete the anonymous volume that the next task adopts.
+    let needed = adoption_source(state, &service.spec, slot.key).map(|(_, task)| task.id);
+    for task in history.into_iter().skip(kept).filter(|task| Some(task.id) != needed) {
         decision.propose(None, forget(task));
     }
 }

@@ -4,6 +4,7 @@ use super::{image_cache::ContainerImage, mounts::with_declared, node::Node};
 use crate::{blocking::blocking, storage::volumes::Origin};
 use proto::model::{Mount, MountKind, Task, anonymous_volumes::is_same_target};
 use std::{io, sync::Arc};
+use tracing::warn;
 use worker_core::{own_task::is_own, templates};
 
 /// A failure to update the volume at a mount target.
@@ -39,7 +40,10 @@ async fn adopt(node: &Arc<Node>, task: &Task, mount: &Mount, name: &str) -> io::
     let ledger = node.ledger.clone();
     let tasks = blocking(move || ledger.tasks()).await.map_err(io::Error::other)?;
     let Some(previous) = predecessor(&tasks, task, &mount.target) else { return Ok(()) };
-    let Some(image) = node.image_cache.get(&node.images, previous.id).await else { return Ok(()) };
+    let Some(image) = node.image_cache.get(&node.images, previous.id).await else {
+        warn!(task = %previous.id, volume = name, "cannot adopt the anonymous volume of a task without its image");
+        return Ok(());
+    };
     let mounts =
         with_declared(&previous.spec.task.container.mounts, &image.pinned.config).unwrap_or_default();
     let Some(index) = mounts.iter().position(|it| is_same_target(&it.target, &mount.target)) else {
@@ -75,11 +79,14 @@ async fn deliver(node: &Arc<Node>, image: Arc<ContainerImage>, mount: &Mount, na
     .await
 }
 
+/// Returns the task that ran last. A newer one may have been rejected, or have failed in a start-first update.
 fn predecessor<'a>(tasks: &'a [Task], task: &Task, target: &str) -> Option<&'a Task> {
     let keeps = |mount: &Mount| mount.kept_anonymous().is_some() && is_same_target(&mount.target, target);
     tasks
         .iter()
         .filter(|it| (it.service, it.slot) == (task.service, task.slot))
         .filter(|it| !it.spec.task.container.mounts.iter().any(keeps))
-        .max_by_key(|it| (it.created_at, it.id))
+        .max_by_key(|it| {
+            (it.status.running_at.is_some(), !it.status.state.is_terminal(), it.status.at, it.created_at)
+        })
 }

@@ -167,6 +167,23 @@ impl State {
         }
     }
 
+    /// Counts the anonymous volumes of a slot that was stopped as written until the next observation. Otherwise nothing would
+    /// protect the task's last writes.
+    pub(super) fn record_last_exit(&mut self, task: TaskId) {
+        let Some(task) = self.task(task).cloned() else { return };
+        for source in task.spec.task.container.mounts.iter().filter_map(|mount| mount.kept_anonymous()) {
+            if let Some(node) = self.dispensable_home(&task.spec, task.slot, source)
+                && task.node == Some(node)
+                && is_available(self, node)
+                && !self.tasks_in(task.service, task.slot).any(|other| is_live(other))
+                && let Some(name) = mounted_name(source, &task.spec.name, task.slot)
+                && let Some(copy) = self.volume(&name, node).cloned()
+            {
+                self.put_volume(VolumeRecord { contents: Contents::Data, is_observed: false, ..copy });
+            }
+        }
+    }
+
     /// Undoes what was inferred from the assignment of a rejected task, so that its replacement can try another node.
     pub(super) fn record_rejection(&mut self, task: TaskId) {
         let Some((node, task)) = self.task(task).and_then(|task| Some((task.node?, task.clone()))) else {

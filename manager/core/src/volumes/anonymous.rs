@@ -4,11 +4,12 @@ use crate::{
     queries::placement,
     state::{
         State,
-        derived::{claims::mounted_name, nodes::is_available},
+        derived::{claims::mounted_name, nodes::is_available, tasks::runs},
         records::volumes::{Contents, Status, VolumeRecord},
     },
 };
-use proto::model::{Availability, Mount, NodeId, ServiceSpec, SlotKey};
+use proto::model::{Availability, Mount, NodeId, ServiceSpec, SlotKey, Task};
+use std::collections::BTreeSet;
 
 /// Returns a source that the slot's next task adopts, and the node on which its predecessor has that data.
 pub(crate) fn pending_adoption<'a>(
@@ -16,6 +17,20 @@ pub(crate) fn pending_adoption<'a>(
     spec: &'a ServiceSpec,
     slot: SlotKey,
 ) -> Option<(&'a str, NodeId)> {
+    let (source, last) = adoption_source(state, spec, slot)?;
+    let node = state.node(last.node?)?;
+    let is_usable = is_available(state, node.id)
+        && node.spec.availability == Availability::Active
+        && placement::may_keep(node, &spec.task);
+    is_usable.then_some((source, node.id))
+}
+
+/// Returns a source that the slot has yet to adopt, and the task that has its data.
+pub(crate) fn adoption_source<'a, 's>(
+    state: &'s State,
+    spec: &'a ServiceSpec,
+    slot: SlotKey,
+) -> Option<(&'a str, &'s Task)> {
     let mut adopted = spec
         .task
         .container
@@ -26,17 +41,27 @@ pub(crate) fn pending_adoption<'a>(
         .peekable();
     adopted.peek()?;
     let tasks = state.tasks_in(state.service_named(&spec.name)?.id, slot);
+    // After a failed start-first update, the task that ran last is not the newest.
     let last = tasks
         .filter(|task| task.status.running_at.is_some())
-        .max_by_key(|task| (task.created_at, task.id))?;
+        .max_by_key(|task| (runs(state, task), task.status.at, task.created_at, task.id))?;
     let source = adopted.find(|source| {
         last.spec.task.container.mounts.iter().all(|it| it.kept_anonymous() != Some(*source))
     })?;
-    let node = state.node(last.node?)?;
-    let is_usable = is_available(state, node.id)
-        && node.spec.availability == Availability::Active
-        && placement::may_keep(node, &spec.task);
-    is_usable.then_some((source, node.id))
+    Some((source, &**last))
+}
+
+/// Returns the nodes on which a slot's anonymous volume was last seen unwritten. A container may have written to it since.
+pub fn unwritten_nodes(state: &State) -> BTreeSet<NodeId> {
+    let mut nodes = BTreeSet::new();
+    for service in state.services() {
+        let spec = &*service.spec;
+        for source in spec.task.container.mounts.iter().filter_map(Mount::kept_anonymous) {
+            let slots = state.slots_with_data(&spec.name).into_iter();
+            nodes.extend(slots.filter_map(|slot| state.dispensable_home(spec, slot, source)));
+        }
+    }
+    nodes
 }
 
 /// Returns whether a copy is an anonymous volume with data, whose slot now uses a copy on another node.

@@ -24,7 +24,8 @@ mod tests;
 mod usage;
 mod warnings;
 
-pub(crate) use anonymous::{is_left_behind, pending_adoption};
+pub use anonymous::unwritten_nodes;
+pub(crate) use anonymous::{adoption_source, is_left_behind, pending_adoption};
 pub(crate) use location::{Location, Nodes, is_settled, locate, stand_ins};
 pub use observation::{Observation, observe};
 pub(crate) use removal::check_unneeded;

@@ -37,6 +37,8 @@ impl ControlService {
         // Programs that don't know of taints send none.
         let keeps_taints = spec.taints.is_none();
         let mut spec = NodeSpec::try_from(spec).map_err(of_problems)?;
+        let target = find::node(&self.state().await?, &name).map_err(of_find)?.id;
+        self.refresh_unwritten(Some(target)).await?;
         let id = loop {
             let state = self.state().await?;
             let found = find::node(&state, &name).map_err(of_find)?;

@@ -44,6 +44,7 @@ impl ControlService {
     ) -> Result<ApplyStackResponse, Status> {
         let RollbackStackRequest { stack, to, message } = request.into_inner();
         let (origin, to) = (self.origin(String::new(), message)?, (to > 0).then_some(to));
+        self.refresh_unwritten(None).await?;
         loop {
             let state = self.state().await?;
             let stack = find::stack(&state, &stack).map_err(of_find)?;

@@ -125,6 +125,7 @@ impl ControlService {
     ) -> Result<wire::Service, Status> {
         let RollbackServiceRequest { service: name, revision, with_replicas, version } = request.into_inner();
         let back = GoBack { to: (revision > 0).then_some(revision), with_replicas };
+        self.refresh_unwritten(None).await?;
         let roll_back = |state: &State, found: &Service| {
             if version > 0 {
                 service::check_version(found, version).map_err(of_service)?;

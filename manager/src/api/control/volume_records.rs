@@ -6,10 +6,10 @@ use manager_core::{
     authz::note_volumes,
     queries::find,
     state::derived::claims::{has_data, host_paths},
-    volumes::{unprobed_warnings, warnings},
+    volumes::{unprobed_warnings, unwritten_nodes, warnings},
 };
 use proto::{
-    model::{ServiceId, ServiceSpec, UserRole},
+    model::{NodeId, ServiceId, ServiceSpec, UserRole},
     wire,
 };
 use std::{collections::BTreeSet, slice};
@@ -31,6 +31,16 @@ impl ControlService {
         }
         let silent = self.volumes.all(&paths).await.map_err(of_propose)?.failures.into_keys().collect();
         Ok(Some(unprobed_warnings(&self.volumes.store.latest(), &paths, &silent)))
+    }
+
+    /// Checks whether the unwritten anonymous volumes of one or all nodes still are, before their tasks move or overlap.
+    pub(super) async fn refresh_unwritten(&self, only: Option<NodeId>) -> Result<(), Status> {
+        let mut nodes = Vec::from_iter(unwritten_nodes(&self.store.latest()));
+        nodes.retain(|&node| only.is_none_or(|only| only == node));
+        if !nodes.is_empty() {
+            self.volumes.nodes(nodes, &BTreeSet::new()).await.map_err(of_propose)?;
+        }
+        Ok(())
     }
 
     /// Refreshes the records if an update changes a service's mounts. The update itself reports an invalid request.

@@ -88,6 +88,8 @@ impl State {
             self.note_home(id);
         } else if has_data && status.state == TaskState::Rejected {
             self.record_rejection(id);
+        } else if has_data && status.state.is_terminal() {
+            self.record_last_exit(id);
         }
         event.map(|event| Event { node: event.node.filter(|_| is_told), ..event })
     }

@@ -61,6 +61,32 @@ fn a_write_that_is_reported_after_the_task_has_moved_counts_as_left_behind() {
 }
 
 #[test]
+fn a_volume_that_vanishes_after_scaling_to_zero_keeps_its_record() {
+    let (mut harness, site, home) = running(&[KEPT_LABEL], Contents::Empty);
+    assert!(unwritten_nodes(&harness.state).contains(&id(home)));
+    harness.scale(site, 0);
+    harness.settle();
+    harness.observe(home, Vec::<Observation>::new());
+    assert_eq!(harness.state.volume(&volume_name(), id(home)).unwrap().contents, Contents::Data);
+}
+
+#[test]
+fn a_task_stays_in_the_history_until_its_volume_is_adopted() {
+    let mut harness = cluster();
+    harness.edit_cluster(|cluster| cluster.spec.task_history_limit = 0);
+    let web = harness.start(service("site"));
+    let old = harness.live(web)[0].id;
+    harness.fail_one(web);
+    let mounts = site(&[KEPT_LABEL, ADOPTED_LABEL]).build().task.container.mounts;
+    harness.update(web, |spec| spec.task.container.mounts = mounts);
+    harness.pass();
+    harness.pass();
+    assert!(harness.state.task(old).is_some());
+    harness.settle();
+    assert!(harness.state.task(old).is_none());
+}
+
+#[test]
 fn only_an_adopted_volume_is_given_up_with_its_node() {
     for (labels, waits) in [(&[KEPT_LABEL][..], true), (&[KEPT_LABEL, ADOPTED_LABEL][..], false)] {
         let (mut harness, site, home) = running(labels, Contents::Data);
