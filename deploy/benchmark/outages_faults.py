@@ -61,7 +61,8 @@ def delay(cluster: Cluster, node: str, latency: float, seconds: int) -> None:
 
 
 def add_chain(cluster: Cluster, family: str, name: str, hook: str, rule: str) -> None:
-    chain = f"chain {name} {{ type filter hook {hook} priority 0; {rule}; }}"
+    # With br_netfilter, which dockerd loads, IP frames skip a bridge chain of priority 0.
+    chain = f"chain {name} {{ type filter hook {hook} priority -200; {rule}; }}"
     in_fabric(cluster, "nft", f"table {family} bench {{ {chain}; }}")
 
 
