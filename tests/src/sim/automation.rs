@@ -46,6 +46,13 @@ pub fn any_service(name: &str, rng: &mut Rng) -> ServiceSpec {
     with_restarts(spec, rng).build()
 }
 
+/// A service that follows no load, and so scales to zero soon after its last connection.
+pub fn idle_service(name: &str) -> ServiceSpec {
+    let bounds = Autoscale { idle: Some(Duration::from_secs(10)), ..Autoscale::between(1, 1) };
+    let spec = named(name).image("app:1").replicas(1).cpus(RESERVED).memory(RESERVED_BYTES);
+    spec.chosen_port(90).autoscale(bounds).build()
+}
+
 /// What people change about that; nothing of other services.
 pub fn changed(spec: &ServiceSpec, rng: &mut Rng) -> Option<ServiceSpec> {
     let mut spec = spec.clone();

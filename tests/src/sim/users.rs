@@ -19,6 +19,8 @@ const SERVICES_MAX: usize = 7;
 const NETWORKS_MAX: usize = 3;
 /// Machines that there ever are, at most.
 const HOSTS_MAX: usize = 12;
+/// Users leave this service alone, because most edits would give it a load or keep it from running.
+const IDLE_SERVICE: &str = "idle";
 
 impl World {
     /// Somebody wants something, and somebody else will before long.
@@ -46,7 +48,7 @@ impl World {
         let state = self.group.state.clone();
         let services: Vec<&Arc<Service>> = state.services().filter(|service| !service.removing).collect();
         let nodes: Vec<&Arc<Node>> = state.nodes().collect();
-        let service = self.rng.pick(&services);
+        let service = self.rng.pick(&services).filter(|it| it.spec.name.as_str() != IDLE_SERVICE);
         let node = self.rng.pick(&nodes);
         match self.rng.between(0, 105) {
             0..=19 => (services.len() < SERVICES_MAX).then(|| self.new_service()),
@@ -79,6 +81,10 @@ impl World {
         // Names are used again, also while the service that had one is still being removed.
         let name = any_name(&mut self.rng);
         let mut spec = match self.rng.chance(35) {
+            // A random service scales to zero in only one of about 30 histories.
+            _ if self.requested == 0 && self.settings.seed.is_multiple_of(3) => {
+                automation::idle_service(IDLE_SERVICE)
+            }
             true => automation::any_service(&name, &mut self.rng),
             false => wishes::any_service(&name, &mut self.rng),
         };

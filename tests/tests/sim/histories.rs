@@ -20,7 +20,7 @@ use std::{
 };
 use tests::sim::{Settings, Summary, Tally, run};
 
-/// Seeds that every run goes through: some tens of seconds in a debug build.
+/// The default number of seeds. Each takes about 8 CPU seconds in a debug build.
 const SEEDS: u64 = 16;
 
 fn number(name: &str) -> Option<u64> {
