@@ -4,6 +4,7 @@ use proto::model::{
     ContainerSpec, Mount, MountKind, NodeDescription, Task, TaskId, Template, TemplateField,
     host_path::{contains, is_host_path},
     mount_options::ANONYMOUS_LABEL,
+    writers::exclusive_sources,
 };
 
 /// An odd number whose multiples differ in all digits, so that the names of a container's volumes are easy to distinguish.
@@ -65,19 +66,19 @@ pub fn needs_volume(container: &ContainerSpec, volume: &str) -> bool {
     })
 }
 
-/// Whether a task writes to a volume that only one task at a time may have.
+/// Whether a task writes to a volume or host path that allows only one writer.
 pub fn writes(task: &Task) -> bool {
-    task.spec.task.container.mounts.iter().any(|mount| mount.exclusive_volume().is_some())
+    written(task).next().is_some()
 }
 
-/// A volume that two tasks of a node write to, though only one at a time may.
+/// Returns such a volume or host path that two tasks of a node both write to. Nested paths count as one.
 pub fn contested(one: &Task, other: &Task) -> Option<String> {
     let theirs: Vec<String> = written(other).collect();
-    written(one).find(|own| theirs.iter().any(|name| may_mean(name, own) || may_mean(own, name)))
+    let covers = |outer: &str, inner: &str| may_mean(outer, inner) || contains(outer, inner);
+    written(one).find(|own| theirs.iter().any(|name| covers(name, own) || covers(own, name)))
 }
 
-/// The volumes that a task has to have to itself. What the node puts into their names is the same for all its tasks, and left as
-/// it is.
+/// Returns a task's exclusive volumes and host paths. Template fields of the node are equal for all its tasks, and stay unfilled.
 fn written(task: &Task) -> impl Iterator<Item = String> {
     let value = move |field: &TemplateField| match field {
         TemplateField::NodeHostname | TemplateField::NodeOs | TemplateField::NodeArch => {
@@ -86,9 +87,10 @@ fn written(task: &Task) -> impl Iterator<Item = String> {
         _ => field.value(task, &NodeDescription::default()),
     };
     let names = task.spec.task.container.mounts.iter().filter_map(Mount::exclusive_volume);
-    names.map(move |name| match Template::is_in(name) {
-        true => name.parse::<Template>().map_or_else(|_| name.to_owned(), |template| template.fill(value)),
-        false => name.to_owned(),
+    let paths = exclusive_sources(&task.spec).into_iter().filter(|source| is_host_path(source));
+    names.map(str::to_owned).chain(paths).map(move |name| match Template::is_in(&name) {
+        true => name.parse::<Template>().map_or(name, |template| template.fill(value)),
+        false => name,
     })
 }
 
@@ -130,7 +132,15 @@ mod tests {
     #[test]
     fn a_volume_is_contested_if_two_tasks_write_to_it_and_nobody_says_that_they_may() {
         let db = |name, slot| with(name, slot, |_| {});
+        let bind = |path: &str| {
+            let kind = MountKind::Bind { source: path.into(), options: Default::default() };
+            with("data", 1, |mount| mount.kind = kind)
+        };
         let cases = [
+            (bind("/srv/db"), bind("/srv/db/"), Some("/srv/db")),
+            (bind("/srv/db"), bind("/srv/db/wal"), Some("/srv/db")),
+            (bind("/srv/db"), bind("/srv/db2"), None),
+            (bind("/run/docker.sock"), bind("/run/docker.sock"), None),
             (db("data", 1), db("data", 2), Some("data")),
             (db("data", 1), db("other", 1), None),
             (db("data-{{.Task.Slot}}", 1), db("data-1", 2), Some("data-1")),
