@@ -12,8 +12,8 @@
 
 use super::task_machine::TaskMachine;
 use crate::volumes::{contested, writes};
-use proto::model::{Confinement, MountKind, Task, TaskId, confinement::DeviceKind};
-use std::collections::BTreeMap;
+use proto::model::{Confinement, MountKind, Task, TaskId, confinement::DeviceKind, writers::is_system_path};
+use std::{collections::BTreeMap, path::Path};
 
 /// Prefixes of paths below `/dev/` that are never storage. A spec lacks a device's type, so any other path may be a disk.
 const NON_STORAGE_DEVICES: [&str; 14] = [
@@ -46,7 +46,7 @@ pub(super) fn may_write_twice(task: &Task) -> bool {
     writes(task)
         || may_write_block_device(&task.spec.task.container.confinement)
         || writable.any(|mount| match &mount.kind {
-            MountKind::Bind { .. } => true,
+            MountKind::Bind { source, .. } => !is_system_path(Path::new(source)),
             MountKind::Volume { name: Some(_), .. } => !task.required_volumes.is_empty(),
             MountKind::Volume { name: None, options } => options.is_elsewhere(),
             MountKind::Tmpfs { .. } => false,

@@ -88,11 +88,13 @@ fn restarts_back_off_and_end_at_the_limit() {
 #[test]
 fn jobs_writers_and_exits_outside_the_condition_are_not_restarted() {
     let on = |condition| web(|spec| spec.task.restart.condition = condition);
-    let host_path = web(|spec| {
-        let mount = &mut spec.task.container.mounts[0];
-        mount.kind = MountKind::Bind { source: "/nfs".into(), options: Default::default() };
-        mount.read_only = false;
-    });
+    let host_path = |path: &str| {
+        web(|spec| {
+            let mount = &mut spec.task.container.mounts[0];
+            mount.kind = MountKind::Bind { source: path.into(), options: Default::default() };
+            mount.read_only = false;
+        })
+    };
     for (case, task, code, restarts) in [
         ("any", on(RestartCondition::Any), 0, true),
         ("failed", on(RestartCondition::OnFailure), 1, true),
@@ -100,7 +102,8 @@ fn jobs_writers_and_exits_outside_the_condition_are_not_restarted() {
         ("none", on(RestartCondition::None), 1, false),
         ("job", web(|spec| spec.mode = ServiceMode::GlobalJob), 1, false),
         ("volume", writing(web(|_| {})), 1, false),
-        ("host path", host_path, 1, false),
+        ("host path", host_path("/nfs"), 1, false),
+        ("socket", host_path("/var/run/docker.sock"), 1, true),
     ] {
         assert_eq!(next_restart(&mut after_exit(task, code)).is_some(), restarts, "{case}");
     }
