@@ -161,7 +161,10 @@ impl Health {
             let has_failed = track.failures >= check.retries && role != ProbeRole::Readiness && !is_in_grace;
             let times =
                 if check.retries == 1 { "once".to_owned() } else { format!("{} times", check.retries) };
-            has_failed.then(|| format!("{} probe ({check}) failed {times}: {}", role.as_str(), track.seen))
+            let hint =
+                if track.passed { "" } else { "; it never passed: for a slow start, raise its start period" };
+            has_failed
+                .then(|| format!("{} probe ({check}) failed {times}: {}{hint}", role.as_str(), track.seen))
         };
         let unhealthy = failed(ProbeRole::Startup).or_else(|| failed(ProbeRole::Health));
         let holds = |(role, track): (&ProbeRole, &Track)| match role {

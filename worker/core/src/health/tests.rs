@@ -63,7 +63,12 @@ fn a_container_that_never_succeeds_has_the_time_that_docker_gives_it() {
     let found = answer_all(&mut health, 0..200, failed);
     let (at, last) = found.last().unwrap();
     assert_eq!((*at, last.ready), (80, false), "after the start period, 60, 70 and 80 count");
-    assert_eq!(last.unhealthy.as_deref(), Some("health probe (tcp 80) failed 3 times: refused"));
+    assert_eq!(
+        last.unhealthy.as_deref(),
+        Some(
+            "health probe (tcp 80) failed 3 times: refused; it never passed: for a slow start, raise its start period"
+        )
+    );
 }
 
 #[test]
