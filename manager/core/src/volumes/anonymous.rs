@@ -1,10 +1,15 @@
 //! Placement rules for kept anonymous volumes, beyond those of named volumes.
 
+use super::Location;
 use crate::{
     queries::placement,
     state::{
         State,
-        derived::{claims::mounted_name, nodes::is_available, tasks::runs},
+        derived::{
+            claims::{first_slot, mounted_name},
+            nodes::{hostname, is_available},
+            tasks::runs,
+        },
         records::volumes::{Contents, Status, VolumeRecord},
     },
 };
@@ -23,6 +28,39 @@ pub(crate) fn pending_adoption<'a>(
         && node.spec.availability == Availability::Active
         && placement::may_keep(node, &spec.task);
     is_usable.then_some((source, node.id))
+}
+
+/// Returns a warning if the next task of a service, placed within `location`, cannot adopt its predecessor's volumes.
+///
+/// This is no error, because the deployment succeeded before 0.4, and discarded the same data.
+pub(super) fn missed_adoption(state: &State, spec: &ServiceSpec, location: &Location<'_>) -> Option<String> {
+    let (_, last) = adoption_source(state, spec, first_slot(spec))?;
+    let node = last.node?;
+    let returns = location.required.as_ref().is_some_and(|(_, nodes)| nodes.contains(&node));
+    let cause = if returns && state.manages_directories(node) {
+        return None;
+    } else if returns {
+        "runs a version before 0.4"
+    } else if !is_available(state, node) {
+        "is down, drained or removed"
+    } else if state.node(node).is_some_and(|it| it.spec.availability == Availability::Pause) {
+        "is paused"
+    } else {
+        "is excluded by the service's placement rules or other data"
+    };
+    let is_new = |mount: &&Mount| {
+        last.spec.task.container.mounts.iter().all(|old| old.kept_anonymous() != mount.kept_anonymous())
+    };
+    let missed = spec.task.container.mounts.iter().filter(|it| it.is_adopted()).filter(is_new);
+    let targets: Vec<&str> = missed.map(|it| it.target.as_str()).collect();
+    Some(format!(
+        "service {} starts without its data in {}, because node {} {cause}: to keep the data, copy it from \
+         task-volumes/{} in that node's data directory before the task leaves the history",
+        spec.name,
+        targets.join(", "),
+        hostname(state, node),
+        last.id
+    ))
 }
 
 /// Returns a source that the slot has yet to adopt, and the task that has its data.

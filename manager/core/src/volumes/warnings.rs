@@ -1,7 +1,9 @@
 //! Warnings for a deployment whose services will not see their data as they would on one machine.
 
 use super::{
-    Location, Nodes, Sharing, locate,
+    Location, Nodes, Sharing,
+    anonymous::missed_adoption,
+    locate,
     location::{hostnames, is_eligible},
     sharing::must_spread,
     stand_ins,
@@ -14,7 +16,7 @@ use crate::state::{
 use proto::model::{Name, NodeId, ServiceSpec, Template, stack::stack_of};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the warnings for some services: one for each that must wait, and at most one for each volume or host path.
+/// Returns the warnings for some services: one for each that must wait or cannot adopt its data, and at most one for each volume or host path.
 pub fn warnings(state: &State, services: &[Name]) -> Vec<String> {
     let specs = services.iter().filter_map(|name| state.service_named(name)).map(|service| &*service.spec);
     let specs: Vec<&ServiceSpec> = specs.filter(|spec| claims(spec).next().is_some()).collect();
@@ -31,6 +33,7 @@ pub fn warnings(state: &State, services: &[Name]) -> Vec<String> {
                 continue;
             }
         };
+        waiting.extend(missed_adoption(state, spec, &location));
         for claim in
             claims(spec).filter(|claim| !Template::is_in(claim.source) && !spec.has_copy_of(claim.source))
         {

@@ -3,7 +3,7 @@
 use super::*;
 use crate::testing::stack;
 use proto::model::{
-    RolloutOrder, SlotKey, VolumeOptions,
+    Node, RolloutOrder, SlotKey, VolumeOptions,
     anonymous_volumes::{ADOPTED_LABEL, FROM_IMAGE, KEPT_LABEL, in_first_slot, source},
 };
 
@@ -109,5 +109,28 @@ fn an_adoption_waits_for_a_change_stays_on_the_node_and_survives_a_rollback() {
     for spec in [adopting().image("site:2"), service("site")] {
         let task = deploy(&mut harness, spec);
         assert_eq!((task.node, task.spec.task.container.mounts.len()), (first.node, 1));
+    }
+}
+
+#[test]
+fn a_deployment_warns_if_the_new_task_cannot_adopt_the_volume() {
+    type Edit = fn(&mut Node);
+    let cases: [(Edit, Option<&str>); 5] = [
+        (|_| (), None),
+        (|node| node.spec.availability = Availability::Pause, Some("is paused")),
+        (|node| node.spec.availability = Availability::Drain, Some("drained")),
+        (|node| _ = node.spec.labels.insert("tier".into(), "old".into()), Some("placement rules")),
+        (|node| node.description.as_mut().unwrap().feature_level = 13, Some("before 0.4")),
+    ];
+    for (edit, cause) in cases {
+        let mut harness = cluster();
+        let web = harness.start(service("site").constraint("node.labels.tier!=old"));
+        let home = id(harness.nodes_of(web)[0]);
+        let mounts = site(&[KEPT_LABEL, ADOPTED_LABEL]).build().task.container.mounts;
+        harness.update(web, |spec| spec.task.container.mounts = mounts);
+        harness.edit_node(home, edit);
+        let warned = warnings(&harness.state, &["site".parse().unwrap()]);
+        assert_eq!(warned.len(), usize::from(cause.is_some()), "{cause:?}: {warned:?}");
+        assert!(cause.is_none_or(|cause| warned[0].contains(cause)), "{warned:?}");
     }
 }
