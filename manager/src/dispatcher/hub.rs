@@ -5,6 +5,7 @@ use super::{
     fanout_limit::FanoutLimit,
     loads::Loads,
     responses::ResponseCounts,
+    stale_volumes::StaleVolumes,
     tables::SharedTables,
     tunnels::Tunnels,
     wake_requests::WakeRequests,
@@ -71,6 +72,7 @@ pub struct Hub {
     responses: ResponseCounts,
     pub(super) edges: EdgeSessions,
     tunnels: Tunnels,
+    pub(crate) stale_volumes: StaleVolumes,
     /// Of who finds out what is new for an agent.
     pub(crate) turns: FanoutLimit,
     /// When this process was last seen running.

@@ -20,6 +20,7 @@ mod reports;
 mod responses;
 mod service;
 mod session;
+mod stale_volumes;
 mod tables;
 mod tunnels;
 mod volume_refresh;

@@ -299,6 +299,9 @@ impl Session {
     /// Notes what has changed of the node, such as its disks.
     async fn take_heartbeat(&self, heartbeat: Heartbeat) {
         self.service.hub.set_certificate(self.node, heartbeat.certificate);
+        if heartbeat.volumes_stale {
+            self.service.hub.stale_volumes.insert(self.node);
+        }
         let noted = registration::record_heartbeat(&self.service.store, self.node, heartbeat);
         if let Err(status) = self.attending(noted).await {
             // The next heartbeat says it again.

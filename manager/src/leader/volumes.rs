@@ -22,6 +22,9 @@ pub(super) async fn run(refresh: &VolumeRefresh) {
         if !refresh.store.latest().records_volumes() {
             continue;
         }
+        for node in refresh.queries.hub.stale_volumes.take() {
+            schedule.queried.remove(&node);
+        }
         let sessions = refresh.queries.containers.sessions();
         let due = schedule.take_due(sessions, is_awaited(&refresh.store.latest()), Instant::now());
         if due.is_empty() {

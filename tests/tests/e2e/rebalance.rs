@@ -1,5 +1,6 @@
 //! Tasks go to a node that comes back, on a real cluster: when a person asks for it, and gradually.
 
+use crate::routes::{printed, shoal, write};
 use anyhow::{Result, ensure};
 use std::net::SocketAddr;
 use tests::cluster::{Load, SOON, TestCluster};
@@ -112,5 +113,37 @@ fn a_task_that_is_alone_serves_until_its_replacement_does() -> Result<()> {
     ensure!(tally.failed.is_empty() && tally.answered > 20, "{tally:#?}");
     let running = cluster.running("web")?;
     ensure!(running.len() == 1 && running[0].1 == "w1", "{running:?}");
+    hold_after_first_write(&cluster)?;
     cluster.finish()
+}
+
+/// Checks that a node reports the first write to an anonymous volume by itself. A dry run shows the leader's records without
+/// refreshing them, provided that m1 has more tasks than w1.
+fn hold_after_first_write(cluster: &TestCluster) -> Result<()> {
+    const COMPOSE: &str = r#"
+services:
+  app:
+    image: test:1
+    command: [sleep, "3600"]
+    stop_signal: SIGKILL
+    volumes: [/anonymous]
+    deploy: {update_config: {monitor: 1ms}}
+"#;
+    let is_held = |cause: &str| -> Result<bool> {
+        let plan = printed(cluster, "swarm rebalance --dry-run")?;
+        ensure!(plan.contains(&format!("notes_app is not moved: {cause}")), "{plan}");
+        Ok(true)
+    };
+    cluster.load_busybox()?;
+    shoal(cluster, "node update --availability pause w1")?;
+    cluster.shoal(&["stack", "deploy", "-q", "-c", &write(cluster, "compose.yaml", COMPOSE)?, "notes"])?;
+    shoal(cluster, "node update --availability active w1")?;
+    cluster.wait_until("a listing records the volume as unwritten", SOON, || {
+        shoal(cluster, "volume ls --cluster")?;
+        is_held("its replacement would write")
+    })?;
+    cluster.shoal(&["exec", "notes_app", "sh", "-c", "echo 1 >/anonymous/rows"])?;
+    // Shorter than the period of the leader's poll, which finds the write too.
+    cluster.wait_until("the leader knows of the write", SOON / 3, || is_held("its data is in volume"))?;
+    shoal(cluster, "stack rm notes").map(drop)
 }

@@ -19,6 +19,7 @@ mod unpack;
 mod usage;
 mod visit;
 mod walk;
+mod watch;
 
 #[cfg(test)]
 mod deep_tests;
@@ -38,6 +39,7 @@ pub use unpack::UnpackOptions;
 pub use usage::{content_size, disk_usage, last_change};
 pub use visit::visit_tree;
 pub use walk::Walk;
+pub use watch::TreeWatch;
 
 /// Whose the copies are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -233,8 +233,15 @@ impl Exchange {
         let generic = Some((&*self.generic.borrow()).into());
         let certificate = self.connector.certificate_validity();
         let feature_level = self.connector.feature_level();
-        let heartbeat =
-            Heartbeat { certificate_issuer, disk, volume_plugins, generic, certificate, feature_level };
+        let heartbeat = Heartbeat {
+            certificate_issuer,
+            disk,
+            volume_plugins,
+            generic,
+            certificate,
+            feature_level,
+            volumes_stale: self.node.volumes.is_report_stale(),
+        };
         self.send(agent_message::Kind::Heartbeat(heartbeat));
     }
 

@@ -14,7 +14,7 @@ impl Volumes {
         if Delivery::new(&data).is_done(image_id) {
             return Ok(());
         }
-        let was_unwritten = unwritten::is_unwritten(&dir, None);
+        let was_unwritten = unwritten::is_unwritten(&dir);
         let delivered = image_root::within(origin.layers, origin.target, |files| {
             Delivery::new(&data).run(files, image_id)
         });
@@ -32,7 +32,7 @@ impl Volumes {
     pub(crate) fn adopt_task_volume(&self, name: &str, from: &Path) -> io::Result<bool> {
         let dir = self.named.join(name);
         let _lock = locked(&dir)?;
-        if !from.is_dir() || !unwritten::is_unwritten(&dir, None) {
+        if !from.is_dir() || !unwritten::is_unwritten(&dir) {
             return Ok(false);
         }
         // After a crash, the next task fills the volume again and repeats this.

@@ -178,6 +178,7 @@ pub(crate) struct Volumes {
     of_tasks: PathBuf,
     plugins: VolumePlugins,
     events: Option<OwnEvents>,
+    unwritten: unwritten::Watch,
 }
 
 /// The kind of container that a volume is created for.
@@ -195,6 +196,7 @@ impl Volumes {
             of_tasks: data_dir.join("task-volumes"),
             plugins: VolumePlugins::new(data_dir),
             events: None,
+            unwritten: unwritten::Watch::default(),
         }
     }
 

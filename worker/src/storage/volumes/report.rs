@@ -2,7 +2,6 @@
 
 use super::{
     DATA, REMOVING, Volumes, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, local, record::Record,
-    unwritten,
 };
 use proto::{
     model::{mount_options::ANONYMOUS_LABEL, stack::stack_of},
@@ -19,18 +18,27 @@ use worker_files::disk_usage;
 impl Volumes {
     /// Reports the volumes in the data directory, except anonymous ones. An unreadable volume counts as data. Blocking.
     pub(crate) fn report(&self) -> io::Result<Vec<VolumeReport>> {
+        Ok(self.unwritten.check(&self.named, self.plain_reports()?))
+    }
+
+    /// Returns whether a volume that was last reported as unwritten may have been written since. Does not block.
+    pub(crate) fn is_report_stale(&self) -> bool {
+        self.unwritten.may_have_changed()
+    }
+
+    /// Counts the files of an image as data, and leaves the watch alone: only a report to the leader may reset it.
+    fn plain_reports(&self) -> io::Result<Vec<VolumeReport>> {
         if is_missing(&self.named) {
             return Ok(Vec::new());
         }
         let entries = fs::read_dir(&self.named)?;
-        let reports: io::Result<Vec<VolumeReport>> =
-            entries.filter_map(|entry| entry.map(|entry| report(&entry.path())).transpose()).collect();
-        Ok(unwritten::report_as_empty(&self.named, reports?))
+        entries.filter_map(|entry| entry.map(|entry| report(&entry.path())).transpose()).collect()
     }
 
     /// Measures the reported volumes that keep their data here. Blocking, and slow.
     pub(crate) fn sizes(&self) -> BTreeMap<String, u64> {
-        let local = self.report().into_iter().flatten().filter(|it| it.contents() != DataContents::External);
+        let local =
+            self.plain_reports().into_iter().flatten().filter(|it| it.contents() != DataContents::External);
         let measure =
             |name: String| disk_usage(&self.named.join(&name).join(DATA)).ok().map(|size| (name, size));
         local.filter_map(|volume| measure(volume.name)).collect()
@@ -70,7 +78,7 @@ pub(super) fn is_missing(path: &Path) -> bool {
 mod tests {
     use super::*;
     use crate::NamedVolumes;
-    use proto::model::{VolumeOptions, stack::STACK_LABEL};
+    use proto::model::{VolumeOptions, anonymous_volumes::KEPT_LABEL, stack::STACK_LABEL};
 
     #[test]
     fn a_report_has_the_contents_and_stack_of_each_named_volume() {
@@ -88,5 +96,22 @@ mod tests {
         let mut reported: Vec<_> = volumes.0.report().unwrap().iter().map(describe).collect();
         reported.sort();
         assert_eq!(reported, ["corrupt:Data:", "empty:Empty:", "full:Data:shop"]);
+    }
+
+    #[test]
+    fn only_the_first_write_to_a_kept_anonymous_volume_makes_the_report_stale() {
+        let dir = tempfile::tempdir().unwrap();
+        let named = NamedVolumes::new(dir.path());
+        let labels = [(KEPT_LABEL.to_owned(), "image".to_owned())].into();
+        let data = named.create("kept", &VolumeOptions { labels, ..Default::default() }).unwrap().data;
+        fs::create_dir(data.join("nested")).unwrap();
+        fs::write(data.with_file_name(".unwritten"), r#"{"count":0,"sizes":0,"times":0}"#).unwrap();
+        for (contents, is_stale) in [(DataContents::Empty, true), (DataContents::Data, false)] {
+            assert_eq!(named.0.report().unwrap()[0].contents(), contents);
+            assert!(!named.0.is_report_stale());
+            fs::write(data.join("nested/rows"), "1").unwrap();
+            named.0.sizes();
+            assert_eq!(named.0.is_report_stale(), is_stale);
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Detects whether a kept anonymous volume still has only the files of its image. In doubt, it has data. All functions block.
+//! Detects whether a kept anonymous volume still has only the files of its image. In doubt, it has data. Checks block.
 //!
 //! The mark `<volume>/.unwritten` has a fingerprint of the files' metadata, so a check reads no contents. Directories, owners and
 //! modes do not count, because nested mounts and entrypoints change them.
@@ -6,17 +6,24 @@
 use super::{
     DATA, Origin,
     image_root::{self, by_descriptor},
+    local,
+    record::Record,
 };
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
-use proto::wire::{DataContents, VolumeReport};
+use proto::{
+    model::anonymous_volumes::KEPT_LABEL,
+    wire::{DataContents, VolumeReport},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, File},
     os::unix::{ffi::OsStrExt, fs::MetadataExt},
     path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 use tracing::warn;
+use worker_files::TreeWatch;
 
 const FILE: &str = ".unwritten";
 /// The time for all checks of one report, which is half of the report's timeout.
@@ -34,7 +41,7 @@ struct Fingerprint {
 
 /// Marks a volume that was just filled, unless a running container has made it differ from the image meanwhile.
 pub(super) fn mark(volume: &Path, origin: Origin) {
-    let read = |dir: &Path| fingerprint(dir, u64::MAX, None);
+    let read = |dir: &Path| fingerprint(dir, u64::MAX, None, &mut |_| ());
     let Ok(image) = image_root::within(origin.layers, origin.target, read) else { return };
     let image = image.flatten().unwrap_or_default();
     if let Some(own) = read(&volume.join(DATA)).filter(|own| own.sizes == image.sizes)
@@ -45,32 +52,68 @@ pub(super) fn mark(volume: &Path, origin: Origin) {
 }
 
 /// Returns whether a volume has the files that it had when it was marked; without a mark, whether it has none.
-pub(super) fn is_unwritten(volume: &Path, deadline: Option<Instant>) -> bool {
-    let bytes = fs::read(volume.join(FILE)).unwrap_or_default();
-    let marked: Fingerprint = serde_json::from_slice(&bytes).unwrap_or_default();
-    fingerprint(&volume.join(DATA), marked.count, deadline) == Some(marked)
+pub(super) fn is_unwritten(volume: &Path) -> bool {
+    matches_mark(volume, None, &mut |_| ())
 }
 
-/// Reports the unwritten volumes as empty, so that they hold no task. `dir` contains all named volumes.
-pub(super) fn report_as_empty(dir: &Path, mut reports: Vec<VolumeReport>) -> Vec<VolumeReport> {
-    let deadline = Instant::now() + REPORT_BUDGET;
-    for report in reports.iter_mut().filter(|it| it.contents() == DataContents::Data) {
-        let volume = dir.join(&report.name);
-        if volume.join(FILE).exists() && is_unwritten(&volume, Some(deadline)) {
-            report.set_contents(DataContents::Empty);
+fn matches_mark(volume: &Path, deadline: Option<Instant>, visit: &mut dyn FnMut(&Path)) -> bool {
+    let bytes = fs::read(volume.join(FILE)).unwrap_or_default();
+    let marked: Fingerprint = serde_json::from_slice(&bytes).unwrap_or_default();
+    fingerprint(&volume.join(DATA), marked.count, deadline, visit) == Some(marked)
+}
+
+/// Watches the volumes that were last reported as unwritten. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Watch(Arc<Mutex<TreeWatch>>);
+
+impl Watch {
+    /// Reports the unwritten volumes as empty, so that they hold no task, and watches them. `dir` contains all named volumes.
+    pub(super) fn check(&self, dir: &Path, mut reports: Vec<VolumeReport>) -> Vec<VolumeReport> {
+        // Closing waits for the kernel, so it must not hold the lock that heartbeats take.
+        let previous = std::mem::take(&mut *self.lock());
+        drop(previous);
+        let (mut watch, deadline) = (TreeWatch::default(), Instant::now() + REPORT_BUDGET);
+        for report in reports.iter_mut().filter(|it| it.contents() != DataContents::External) {
+            let volume = dir.join(&report.name);
+            // A volume with `nocopy` may lack the mark.
+            let is_kept = || Record::read(&volume).is_ok_and(|it| it.labels.contains_key(KEPT_LABEL));
+            if volume.join(FILE).exists() || (report.contents() == DataContents::Empty && is_kept()) {
+                let is_empty = watch.add_if(|visit| {
+                    matches_mark(&volume, Some(deadline), visit)
+                        || local::is_empty(&volume.join(DATA)).unwrap_or(false)
+                });
+                report.set_contents(if is_empty { DataContents::Empty } else { DataContents::Data });
+            }
         }
+        *self.lock() = watch;
+        reports
     }
-    reports
+
+    /// Returns whether the last check may be out of date.
+    pub(super) fn may_have_changed(&self) -> bool {
+        self.lock().may_have_changed()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, TreeWatch> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// Returns `None` after an error or beyond a limit. It follows no symlink, even if a container is changing the tree.
-fn fingerprint(dir: &Path, count_max: u64, deadline: Option<Instant>) -> Option<Fingerprint> {
+/// Calls `visit` with each directory before reading it.
+fn fingerprint(
+    dir: &Path,
+    count_max: u64,
+    deadline: Option<Instant>,
+    visit: &mut dyn FnMut(&Path),
+) -> Option<Fingerprint> {
     let root = File::open(dir).ok()?;
     let (mut sums, mut pending) = (Fingerprint::default(), vec![PathBuf::from(".")]);
     while let Some(parent) = pending.pop() {
         let how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_CLOEXEC);
         let how = how.resolve(ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_SYMLINKS);
         let directory = openat2(&root, parent.as_path(), how).ok()?;
+        visit(&by_descriptor(&directory));
         for entry in fs::read_dir(by_descriptor(&directory)).ok()? {
             let entry = entry.ok()?;
             let (path, metadata) = (parent.join(entry.file_name()), entry.metadata().ok()?);
@@ -109,12 +152,12 @@ mod tests {
         let data = dir.path().join(DATA);
         fs::create_dir(&data).unwrap();
         let file = File::create(data.join("code")).unwrap();
-        assert!(!is_unwritten(dir.path(), None));
-        let marked = fingerprint(&data, 1, None).unwrap();
+        assert!(!is_unwritten(dir.path()));
+        let marked = fingerprint(&data, 1, None, &mut |_| ()).unwrap();
         fs::write(dir.path().join(FILE), serde_json::to_vec(&marked).unwrap()).unwrap();
         fs::create_dir(data.join("mount-point")).unwrap();
-        assert!(is_unwritten(dir.path(), None));
+        assert!(is_unwritten(dir.path()));
         file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
-        assert!(!is_unwritten(dir.path(), None));
+        assert!(!is_unwritten(dir.path()));
     }
 }
