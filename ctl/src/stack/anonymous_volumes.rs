@@ -123,7 +123,12 @@ fn is_keepable(mount: &Mount) -> bool {
         && !options.says(ANYWHERE_LABEL)
         && mount.project_path().is_none()
         && !Template::is_in(&mount.target)
-        && !TEMPORARY.iter().any(|directory| Path::new(&mount.target).starts_with(directory))
+        && !is_temporary_target(&mount.target)
+}
+
+/// Returns whether an anonymous volume at a mount target holds no data.
+pub(super) fn is_temporary_target(target: &str) -> bool {
+    TEMPORARY.iter().any(|directory| Path::new(target).starts_with(directory))
 }
 
 /// Returns the notices about volumes that the services start or stop keeping. `wanted` has the specs that were requested.

@@ -1,6 +1,6 @@
 //! Decides how a stack replaces the containers of its Compose project, and rejects a takeover that would leave data behind.
 
-use super::scoped;
+use super::{anonymous_volumes::is_temporary_target, scoped};
 use proto::{
     model::{
         anonymous_volumes::in_first_slot,
@@ -18,8 +18,6 @@ use std::{collections::BTreeMap, path::Path};
 const SERVICE_LABEL: &str = "com.docker.compose.service";
 /// `True` on the containers of `docker compose run`.
 const ONE_OFF_LABEL: &str = "com.docker.compose.oneoff";
-/// An anonymous volume at or below one of these targets holds no data.
-const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/var/run"];
 
 /// A container of the project, as it was before the takeover.
 #[derive(Debug, Clone, Default)]
@@ -182,8 +180,7 @@ fn name_of(service: &StackService) -> &str {
 }
 
 fn is_data(mount: &Mount) -> bool {
-    let is_temporary =
-        is_anonymous(mount) && TEMPORARY.iter().any(|it| Path::new(&mount.target).starts_with(it));
+    let is_temporary = is_anonymous(mount) && is_temporary_target(&mount.target);
     !mount.read_only
         && mount.kind() != Kind::Tmpfs
         && !is_temporary
