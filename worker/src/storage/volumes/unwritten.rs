@@ -160,4 +160,21 @@ mod tests {
         file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
         assert!(!is_unwritten(dir.path()));
     }
+
+    #[test]
+    fn the_golden_mark_matches_its_files() {
+        let golden = include_str!("golden/unwritten-1.json").trim_end();
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join(DATA);
+        fs::create_dir_all(data.join("lib")).unwrap();
+        for (path, size) in [("index", 4), ("lib/code", 6)] {
+            let file = File::create(data.join(path)).unwrap();
+            file.set_len(size).unwrap();
+            file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_000_000)).unwrap();
+        }
+        fs::write(dir.path().join(".unwritten"), golden).unwrap();
+        assert!(is_unwritten(dir.path()));
+        let written = fingerprint(&data, 2, None, &mut |_| ()).unwrap();
+        assert_eq!(serde_json::to_string(&written).unwrap(), golden);
+    }
 }
