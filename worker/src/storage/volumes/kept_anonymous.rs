@@ -22,6 +22,12 @@ impl Volumes {
         if let Some(first) = conflicts.first() {
             let (count, first) = (conflicts.len(), first.display());
             warn!(volume = name, count, %first, "keeping files that both a container and the image changed");
+            self.emit(
+                "conflict",
+                name,
+                None,
+                vec![("count", count.to_string()), ("path", first.to_string())],
+            );
         } else if was_unwritten {
             unwritten::mark(&dir, origin);
         }
