@@ -67,6 +67,15 @@ fn a_stack_has_container_names_links_fixed_addresses_and_shared_volumes() -> Res
     cluster.wait_until("the new task has the same address", SOON, is_served)?;
     cluster.refused(&["service", "scale", "shop_db=2"])?;
 
+    let logs = cluster.shared_dir("logs")?;
+    let create = format!(
+        "service create -d --name logger --replicas 0 --update-order start-first --mount type=bind,src={},dst=/logs test:1",
+        logs.display()
+    );
+    let stderr = String::from_utf8(cluster.run("m1", &Vec::from_iter(create.split(' ')))?.stderr)?;
+    ensure!(stderr.contains("both write to host path"), "{stderr}");
+    cluster.shoal(&["service", "rm", "logger"])?;
+
     cluster.shoal(&["stack", "rm", "shop"])?;
     cluster.finish()
 }
