@@ -11,7 +11,7 @@ use crate::{
     queries::host_directories::with_nested,
     state::{
         Change, Expect, ObjectId, State, Transaction,
-        derived::nodes::hostname,
+        derived::{claims::named_sources, nodes::hostname},
         records::{
             backups::{
                 BackupChange, Operation, OperationId, OperationKind, OperationVolume, Phase, Retirement,
@@ -21,7 +21,12 @@ use crate::{
     },
     volumes::check_removal,
 };
-use proto::model::{MountKind, NodeId, Timestamp, host_path::is_host_path, volume_backup::kept_name};
+use proto::model::{
+    MountKind, NodeId, Timestamp,
+    host_path::{contains, is_host_path},
+    volume_backup::kept_name,
+};
+use std::collections::BTreeSet;
 
 /// Returns the name of the volume that receives the data which a commit replaces; empty if there must be none.
 pub fn replaced_name(operation: &Operation, volume: &OperationVolume) -> String {
@@ -118,6 +123,9 @@ pub fn switch(
                 hostname(state, target)
             ));
         }
+        if source != target {
+            notes.extend(outdated_mounts_note(state, operation, &volume.name));
+        }
         if let Some(mut set) = volume.set.and_then(|id| state.backups().set(id)).cloned() {
             (set.node, set.hostname) = (target, hostname(state, target));
             if !is_move {
@@ -132,6 +140,28 @@ pub fn switch(
     let expect =
         vec![Expect { object: ObjectId::Node(target), version: state.version_of(ObjectId::Node(target)) }];
     Ok(Transaction { expect, changes: vec![Change::ChangeBackups(changes), Change::ChangeVolumes(records)] })
+}
+
+/// Names the mounts that reach a relocated host directory and are not redirected, such as a parent's. It omits their services,
+/// because the reader may be limited to one stack.
+/// Services without a task count too, since a scheduled backup job has none between its runs.
+fn outdated_mounts_note(state: &State, operation: &Operation, name: &str) -> Option<String> {
+    let path = if is_host_path(name) { name } else { bound_directory(state, name, operation.source)? };
+    let mut outdated = BTreeSet::new();
+    for service in state.services() {
+        let sources = Vec::from_iter(named_sources(&service.spec).map(|(source, _)| source));
+        let stays = sources.iter().copied().find(|&source| {
+            (contains(source, path) || contains(path, source))
+                && !operation.names().any(|moved| contains(moved, source))
+        });
+        outdated.extend(stays.filter(|_| !sources.contains(&name)));
+    }
+    (!outdated.is_empty()).then(|| {
+        format!(
+            "other services mount {}, which no longer shows the current files of {path}: mount {name} itself in them",
+            Vec::from_iter(outdated).join(" or ")
+        )
+    })
 }
 
 /// Returns the changes that make the target's copies the ones that tasks use.

@@ -131,3 +131,14 @@ fn a_path_does_not_leave_a_reader_of_its_parent_behind() {
     cluster.harness.settle();
     assert!(matches!(cluster.start(move_to("node-2")), Err(BackupError::SeenThroughParent { .. })));
 }
+
+#[test]
+fn a_move_names_a_parent_that_another_stack_mounts_but_not_its_service() {
+    let (mut cluster, _) = Cluster::with_path(true);
+    cluster.harness.create(service("ops_backup").of_stack("ops").replicas(0).mount(bind("/srv")));
+    cluster.harness.settle();
+    let moving = cluster.start(move_to("node-2")).unwrap();
+    cluster.complete(moving);
+    let notes = cluster.operation(moving).notes.join("\n");
+    assert!(notes.contains("other services mount /srv,") && !notes.contains("ops_backup"), "{notes}");
+}
