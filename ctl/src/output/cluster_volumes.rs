@@ -8,7 +8,10 @@ use docker_core::times::rfc3339;
 use gotmpl::Value;
 use health::backup_problem;
 use proto::{
-    model::BackupPolicy,
+    model::{
+        BackupPolicy,
+        host_path::{MOVED_FROM_LABEL, is_host_path, storage_name},
+    },
     wire::{ClusterVolume, ListVolumeBackupsResponse, VolumeBackupStatus, cluster_volume::Status},
 };
 use serde::Serialize;
@@ -73,15 +76,27 @@ fn last_backup(volume: &VolumeBackupStatus, now_ms: i64) -> String {
     }
 }
 
-/// Returns the lines below the table: the backup problems and the running operations of the listed copies.
+/// Returns the location of a moved host directory, relative to its node's data directory.
+fn moved_to(copy: &ClusterVolume) -> Option<String> {
+    let volume = copy.volume.as_ref().filter(|it| it.labels.contains_key(MOVED_FROM_LABEL))?;
+    let prefix = if is_host_path(&volume.name) { "." } else { "" };
+    Some(format!("volumes/{prefix}{}/_data", storage_name(&volume.name)))
+}
+
+/// Returns the lines below the table: the moved host directories, backup problems and running operations of the listed copies.
 pub fn notes(copies: &[ClusterVolume], backups: &ListVolumeBackupsResponse) -> Vec<String> {
+    let moved = copies.iter().filter(|copy| copy.status() == Status::Used).filter_map(|copy| {
+        let location = moved_to(copy)?;
+        Some(format!("{}: moved to {location} in the data directory of node {}", copy.name(), copy.hostname))
+    });
     let problems = copies.iter().filter_map(|copy| {
         let problem = backup_problem(backups, backup_of(copy, backups)?, copy.status() == Status::Lost)?;
         Some(format!("{}: {problem}", copy.name()))
     });
     let is_listed = |name: &String| copies.iter().any(|copy| copy.name() == name.as_str());
     let running = backups.operations.iter().filter(|it| !it.is_finished && it.volumes.iter().any(is_listed));
-    problems.chain(running.map(|it| format!("{} ({})", volume_operations::progress(it), it.kind))).collect()
+    let running = running.map(|it| format!("{} ({})", volume_operations::progress(it), it.kind));
+    moved.chain(problems).chain(running).collect()
 }
 
 /// One copy, as `volume inspect` prints it.
@@ -101,6 +116,7 @@ pub struct Inspected {
     size: Option<u64>,
     services: Vec<String>,
     containers: u32,
+    moved_to: Option<String>,
 }
 
 impl From<&ClusterVolume> for Inspected {
@@ -126,6 +142,7 @@ impl From<&ClusterVolume> for Inspected {
             size: volume.size_bytes,
             services: copy.services.clone(),
             containers: volume.containers,
+            moved_to: moved_to(copy),
         }
     }
 }

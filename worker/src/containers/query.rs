@@ -147,7 +147,7 @@ impl Containers {
     }
 }
 
-/// Lists the node's volumes, with the directories of the plain local ones. Blocking.
+/// Lists the node's volumes and moved host paths, with the directories of the plain local ones. Blocking.
 fn volumes(node: &Node) -> Result<Vec<(VolumeSummary, Option<PathBuf>)>, String> {
     let tasks = node.ledger.tasks().map_err(|error| full_chain(&error))?;
     let summary = |volume: NamedVolume| {
@@ -166,7 +166,10 @@ fn volumes(node: &Node) -> Result<Vec<(VolumeSummary, Option<PathBuf>)>, String>
         };
         (summary, is_plain.then_some(volume.data))
     };
-    Ok(node.volumes.list_named().map_err(|error| full_chain(&error))?.into_iter().map(summary).collect())
+    let named = node.volumes.list_named().map_err(|error| full_chain(&error))?.into_iter().map(summary);
+    let moved = node.volumes.moved_paths().into_iter();
+    let moved = moved.map(|(name, data)| (VolumeSummary { name, ..Default::default() }, Some(data)));
+    Ok(named.chain(moved).collect())
 }
 
 fn unix_ms(time: SystemTime) -> i64 {

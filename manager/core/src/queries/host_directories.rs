@@ -32,7 +32,7 @@ pub(crate) fn root_of<'a>(state: &'a State, name: &str, node: NodeId) -> Option<
 }
 
 /// Returns a node's records of a volume, and of the host paths below it.
-pub(crate) fn with_nested<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<&'a VolumeRecord> {
+pub fn with_nested<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<&'a VolumeRecord> {
     if !is_host_path(name) {
         return Vec::from_iter(state.volume(name, node));
     }

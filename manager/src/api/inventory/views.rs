@@ -2,16 +2,21 @@
 
 use crate::api::volume_access::has_access;
 use manager_core::{
-    queries::{host_directories::is_volume, ownership::is_own},
+    queries::{
+        host_directories::{is_volume, with_nested},
+        ownership::is_own,
+    },
     state::{
         ObjectId, State,
         derived::{claims::is_host_path, edge_service::edge_service},
-        records::volumes::{Owner, Status},
+        records::volumes::{Owner, Status, Storage},
     },
     volumes::{is_defined_by_stack, users},
 };
 use proto::{
-    model::{NodeId, Service, ServiceId, TaskState, User, mount_options::LOCAL_DRIVER},
+    model::{
+        NodeId, Service, ServiceId, TaskState, User, host_path::MOVED_FROM_LABEL, mount_options::LOCAL_DRIVER,
+    },
     wire::{
         ClusterVolume, NodeAllocation, NodeQuery, NodeQueryResult, VolumeSummary,
         cluster_volume::Status as WireStatus,
@@ -68,17 +73,21 @@ pub(super) fn volumes(
     results: Vec<(NodeId, NodeQueryResult)>,
 ) -> Vec<ClusterVolume> {
     let mut volumes = Vec::new();
-    for (node, mut result) in results {
+    for (node, result) in results {
+        // A node lists moved host paths only for their sizes. The records decide which paths are volumes.
+        let (moved, mut summaries): (Vec<_>, Vec<_>) =
+            result.volumes.into_iter().partition(|it| is_host_path(&it.name));
         let paths = state
             .volumes()
             .filter(|copy| copy.node == node && is_host_path(&copy.name) && is_volume(state, copy));
-        result.volumes.extend(paths.map(|copy| VolumeSummary {
+        summaries.extend(paths.map(|copy| VolumeSummary {
             name: copy.name.clone(),
             driver: LOCAL_DRIVER.to_owned(),
+            size_bytes: moved.iter().find(|it| it.name == copy.name).and_then(|it| it.size_bytes),
             ..Default::default()
         }));
         nodes.remove(&node);
-        volumes.extend(result.volumes.into_iter().map(|summary| volume(user, state, node, summary)));
+        volumes.extend(summaries.into_iter().map(|summary| volume(user, state, node, summary)));
     }
     // A lost host path is listed so that it can be forgotten.
     let records = state.volumes().filter(|copy| is_volume(state, copy) || copy.is_lost(state));
@@ -100,6 +109,9 @@ fn volume(user: Option<&User>, state: &State, node: NodeId, mut summary: VolumeS
     let by_id = |id: &String| visible_name(state.service(id.parse::<ServiceId>().ok()?)?);
     summary.service_ids.retain(|id| by_id(id).is_some());
     let record = state.volume(&summary.name, node);
+    if is_host_path(&summary.name) && record.is_some_and(|it| it.storage == Storage::Moved) {
+        summary.labels.insert(MOVED_FROM_LABEL.to_owned(), summary.name.clone());
+    }
     let listed = ClusterVolume {
         node_id: node.to_string(),
         hostname: hostname(state, node),
@@ -115,7 +127,8 @@ fn volume(user: Option<&User>, state: &State, node: NodeId, mut summary: VolumeS
         Status::Used => WireStatus::Used,
         Status::Abandoned => WireStatus::Abandoned,
     };
-    let users = users(state, record);
+    let users: BTreeSet<_> =
+        with_nested(state, &record.name, node).into_iter().flat_map(|part| users(state, part)).collect();
     // Records do not track the users of a name with a node or task template.
     let is_untracked = users.is_empty() && status == WireStatus::Unused;
     let services = users.iter().filter_map(|name| visible_name(state.service_named(name)?));

@@ -149,6 +149,15 @@ fn relocate(kinds: &Kinds<'_>, _: &Bucket) -> Result<()> {
     succeeded(cluster, drained)?;
     ensure!(notes.contains(&format!("other services mount {disk},")), "{notes}");
     shoal(cluster, "service rm reader")?;
+    for (volume, file) in
+        [(format!("{disk}/host"), "server.host"), ("server_device".to_owned(), "server.device")]
+    {
+        let inspected = shoal(cluster, &format!("volume inspect --node w2 {volume}"))?;
+        let copies: serde_json::Value = serde_json::from_str(&inspected)?;
+        let location = copies[0]["MovedTo"].as_str().context(inspected.clone())?;
+        ensure!(cluster.node("w2").data_dir().join(location).join(file).exists(), "{inspected}");
+        ensure!(copies[0]["Size"].is_u64(), "{inspected}");
+    }
     // The user's directories are intact. Only w1 should have them, but the nodes share a file system.
     for (stack, kind) in [
         ("server", "host"),

@@ -1,6 +1,6 @@
 //! Stores the last use of a volume's host directory in `directory.json`, and checks the directory against it. All functions block.
 
-use super::Volumes;
+use super::{DATA, Volumes};
 use crate::storage::host_paths;
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use proto::{
@@ -59,6 +59,16 @@ impl Volumes {
             return Err(DirectoryError::Vanished(path, name.to_owned()));
         }
         Ok(())
+    }
+
+    /// Returns the host paths that were moved to this node, each with its data. The commit has marked them.
+    pub(crate) fn moved_paths(&self) -> Vec<(String, PathBuf)> {
+        let directories = fs::read_dir(&self.named).into_iter().flatten().flatten().map(|entry| entry.path());
+        let moved = |dir: PathBuf| {
+            let (path, data) = (read(&dir)?.path, dir.join(DATA));
+            (self.directory_of(&path) == dir && data.is_dir()).then_some((path, data))
+        };
+        directories.filter_map(moved).collect()
     }
 
     /// Marks a host path, and the marked ones below it, as outdated.

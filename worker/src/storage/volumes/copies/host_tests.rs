@@ -72,6 +72,8 @@ fn a_moved_path_is_redirected_on_the_target_and_left_alone_on_the_source() {
         assert_eq!(fixture.read(target.effective_path(&fixture.path("shop/data/rows"))), "old");
         assert!(matches!(source.check_directory(&name), Err(DirectoryError::Retired(..))));
         assert!(target.check_directory(&name).is_ok() && target.report().unwrap().is_empty());
+        assert_eq!(target.moved_paths(), [(name.clone(), target.moved_path(&name).unwrap().data)]);
+        assert!(source.moved_paths().is_empty());
         target.remove_named(&name, &|| None).unwrap();
         assert_eq!((target.moved_path(&name), fixture.read("shop/data/rows")), (None, "stray".into()));
     }
