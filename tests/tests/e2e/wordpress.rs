@@ -46,6 +46,37 @@ fn compose_and_a_stack_end_with_the_same_rows_and_files() -> Result<()> {
     cluster.finish()
 }
 
+#[test]
+fn a_stack_is_rejected_while_a_container_of_dockerd_writes_to_its_directory() -> Result<()> {
+    let Some(dockerd) = env::var_os("DOCKERD_ROOT").map(PathBuf::from) else {
+        test_skip::missing_tool("dockerd in DOCKERD_ROOT");
+        return Ok(());
+    };
+    let archive = format!("oci-archive:{}", images::example("1")?.display());
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    let project = cluster.shared_dir("notes")?;
+    images::skopeo_copy(&archive, &format!("docker-archive:{}/image.tar:example:1", project.display()))?;
+    let service = "image: 'test:1', pull_policy: never, command: [sleep, '1000'], stop_signal: SIGKILL";
+    let compose = format!("services:\n  db: {{{service}, volumes: ['{}/data:/data']}}\n", project.display());
+    fs::write(project.join("compose.yaml"), compose)?;
+    let script = r#"
+        "$1" load -q -i image.tar
+        "$1" run -d --name old-db --network none -v "$3/data:/data" example:1
+        "$2" stack deploy -q notes 2>&1 || echo rejected
+        "$1" kill old-db
+        "$2" stack deploy -q notes
+    "#;
+    let mut command = Command::new("python3");
+    command.args(["-B", WITH_DOCKERD]).arg(&dockerd).args(["sh", "-ec", script, "sh"]);
+    command.arg(dockerd.join("usr/bin/docker")).arg(program()?.canonicalize()?).arg(&project);
+    command.env("SHOAL_HOST", format!("unix://{}", cluster.node("m1").socket().display()));
+    let output = done(command.env_remove("SHOAL_CONTEXT").current_dir(&project))?;
+    ensure!(output.contains("container old-db of dockerd") && output.contains("\nrejected\n"), "{output}");
+    cluster.shoal(&["stack", "rm", "notes"])?;
+    cluster.finish()
+}
+
 fn run_with_compose(dockerd: &Path, clients: &Path, archives: &[(&str, PathBuf)]) -> Result<String> {
     let directory = tempfile::tempdir()?;
     // Debian 12's dockerd cannot load an OCI layout.

@@ -8,7 +8,8 @@ use serde_json::Value;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    path::Path,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
 };
 
 const CONFIG: &str = "/etc/docker/daemon.json";
@@ -25,9 +26,42 @@ pub(crate) struct Container {
 
 /// Returns the running containers. Blocking.
 pub(crate) fn running() -> Vec<Container> {
-    let config = read(Path::new(CONFIG));
-    let roots: BTreeSet<&str> = config["data-root"].as_str().into_iter().chain(DEFAULT_ROOTS).collect();
-    roots.into_iter().flat_map(|root| running_in(Path::new(root), Path::new("/proc"))).collect()
+    let processes = fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
+    let daemons = processes.filter(|process| is_dockerd(process)).filter_map(|process| {
+        // Its state files have the PIDs of its own namespace.
+        Some((data_root(&fs::read_to_string(process.join("cmdline")).ok()?), process.join("root/proc")))
+    });
+    // With live-restore, containers run without a daemon.
+    let defaults = DEFAULT_ROOTS.into_iter().map(PathBuf::from).chain([data_root("")]);
+    let roots: BTreeMap<PathBuf, PathBuf> =
+        daemons.chain(defaults.map(|root| (root, PathBuf::from("/proc")))).collect();
+    let mut containers = Vec::new();
+    for (root, proc) in roots {
+        // With userns-remap, the state is in the subdirectory `UID.GID`.
+        let children = fs::read_dir(&root).into_iter().flatten().flatten().map(|entry| entry.path());
+        let remapped = children.filter(|child| child.extension().is_some());
+        containers.extend(remapped.chain([root]).flat_map(|state| running_in(&state, &proc)));
+    }
+    containers
+}
+
+/// Returns whether a directory of `/proc` is a dockerd that root started outside a container. No other's arguments are trusted.
+fn is_dockerd(process: &Path) -> bool {
+    let text = |name: &str| fs::read_to_string(process.join(name)).unwrap_or_default();
+    let inode = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+    text("comm") == "dockerd\n"
+        && text("status").contains("\nUid:\t0\t")
+        && inode(&process.join("root")) == inode(Path::new("/"))
+}
+
+/// Returns the data directory of a dockerd with these NUL-separated arguments.
+fn data_root(command_line: &str) -> PathBuf {
+    let words = Vec::from_iter(command_line.split('\0').flat_map(|word| word.splitn(2, '=')));
+    let flag = |name: &str| words.windows(2).find(|pair| pair[0] == name).map(|pair| pair[1]);
+    let config = read(Path::new(flag("--config-file").unwrap_or(CONFIG)));
+    let from_flag = ["--data-root", "--graph", "-g"].into_iter().find_map(flag);
+    let from_file = config["data-root"].as_str().or(config["graph"].as_str());
+    PathBuf::from(from_flag.or(from_file).unwrap_or(DEFAULT_ROOTS[0]))
 }
 
 fn running_in(root: &Path, proc: &Path) -> Vec<Container> {
@@ -92,5 +126,16 @@ mod tests {
         assert_eq!(found[0].sources, BTreeSet::from(["/srv/a".to_owned(), "/srv/c".to_owned()]));
         write("7/cgroup", "0::/system.slice/cron.service");
         assert!(running_in(dir.path(), dir.path()).is_empty());
+    }
+
+    #[test]
+    fn the_data_root_is_in_a_flag_or_in_the_configuration_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("daemon.json");
+        let root = |flags: &str| data_root(&format!("dockerd\0--config-file\0{}\0{flags}", file.display()));
+        assert_eq!(root(""), Path::new("/var/lib/docker"));
+        assert_eq!(root("--data-root=/mnt/flag"), Path::new("/mnt/flag"));
+        fs::write(&file, r#"{"data-root": "/mnt/file"}"#).unwrap();
+        assert_eq!(root(""), Path::new("/mnt/file"));
     }
 }
