@@ -119,10 +119,10 @@ fn a_stack_never_writes_beside_its_compose_project() -> Result<()> {
     ensure!(error.contains("container git-db-1") && error.contains("volume git_data"), "{error}");
 
     let replace = ["stack", "deploy", "--replace-containers", "-c", &file, "git"];
-    let once = GIT.replace("stop_signal: SIGKILL", "deploy: {restart_policy: {condition: none}}");
-    fs::write(&file, once.replace("echo task", "exit 1; echo task"))?;
+    let looping = GIT.replace("stop_signal: SIGKILL", "deploy: {restart_policy: {delay: 100ms}}");
+    fs::write(&file, looping.replace("echo task", "exit 1; echo task"))?;
     let error = cluster.refused(&replace)?;
-    ensure!(error.contains("Restored the containers"), "{error}");
+    ensure!(error.contains(" times") && error.contains("Restored the containers"), "{error}");
     let state = shoal("inspect --format {{.State.Status}},{{.HostConfig.RestartPolicy.Name}} git-db-1")?;
     assert_eq!(state.trim(), "running,always");
 
