@@ -24,7 +24,7 @@ use crate::{
     },
     ledger::{Holding, LedgerError},
     network::networks::NetworkFault,
-    storage::volumes::DirectoryError,
+    storage::volumes::{DirectoryError, MarkError},
 };
 use proto::model::{Mount, MountKind, PULL_FAILED, ProbeKind, ServiceSpec, Task, TaskNetwork, TaskReason};
 use std::{
@@ -72,6 +72,8 @@ pub(super) enum PrepareError {
     VolumeVanished { volume: String, node: String, slot: String },
     #[error("{cause}; to start without the data: shoal service leave-data {slot}")]
     Directory { cause: DirectoryError, slot: String },
+    #[error(transparent)]
+    Mark(#[from] MarkError),
     #[error("cannot look up image `{image}` on this node")]
     Resolve {
         image: String,
@@ -265,7 +267,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         self.go_on()?;
         if !self.task.spec.task.container.mounts.is_empty() {
             let (volumes, task) = (self.node.volumes.clone(), self.task.clone());
-            blocking(move || volumes.mark_directories(&task, false)).await;
+            blocking(move || volumes.mark_directories(&task, false)).await?;
         }
         let project_mounts = match self.is_restart() {
             // The first run has filled the volumes.

@@ -38,6 +38,16 @@ pub(crate) enum DirectoryError {
     Interrupted(PathBuf),
 }
 
+/// A host directory without a mark, which a later task could not distinguish from a bare mount point.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "cannot record the use of `{path}`: check that the node's data directory is writable and has free space"
+)]
+pub(crate) struct MarkError {
+    path: String,
+    source: io::Error,
+}
+
 impl Volumes {
     /// Checks that the host directory of a volume, if it has one, is the one that tasks wrote to.
     pub(crate) fn check_directory(&self, name: &str) -> Result<(), DirectoryError> {
@@ -98,9 +108,8 @@ impl Volumes {
         Ok(())
     }
 
-    /// Marks the directories that a replica writes to. With `only_new`, existing marks stay. A failure is only logged, since a
-    /// full disk must not stop the task.
-    pub(crate) fn mark_directories(&self, task: &Task, only_new: bool) {
+    /// Marks the directories that a replica writes to. With `only_new`, existing marks stay.
+    pub(crate) fn mark_directories(&self, task: &Task, only_new: bool) -> Result<(), MarkError> {
         let is_replica = matches!(task.slot, SlotKey::Replica(_)) && !is_own(task);
         for mount in task.spec.task.container.mounts.iter().filter(|mount| is_replica && !mount.read_only) {
             let name = match &mount.kind {
@@ -119,10 +128,20 @@ impl Volumes {
             let is_in_memory = statfs(&path).is_ok_and(|found| found.filesystem_type() == TMPFS_MAGIC);
             let (path, identity) = (path.display().to_string(), identity(&path).ok());
             let mark = DirectoryMark { path, identity, boot_id: boot_id(), is_retired: false, is_in_memory };
-            if let Err(error) = write(&dir, &mark) {
-                warn!(volume = name, %error, "cannot record the use of a host directory");
-            }
+            record_use(&dir, mark)?;
         }
+        Ok(())
+    }
+}
+
+/// Writes a mark. An earlier one for the same directory suffices, so that a full disk does not stop a task after a reboot.
+fn record_use(dir: &Path, mark: DirectoryMark) -> Result<(), MarkError> {
+    match write(dir, &mark) {
+        Err(error) if read(dir).is_some_and(|earlier| earlier.identity == mark.identity) => {
+            warn!(path = %mark.path, %error, "cannot update the mark of a host directory");
+            Ok(())
+        }
+        written => written.map_err(|source| MarkError { path: mark.path, source }),
     }
 }
 
@@ -153,4 +172,41 @@ fn write(dir: &Path, mark: &DirectoryMark) -> io::Result<()> {
     file.write_all(&serde_json::to_vec(mark)?)?;
     file.sync_all()?;
     fs::rename(dir.join(TEMPORARY), dir.join(FILE)).and_then(|()| lock.sync_all())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    /// The stored form of [`sample`]. It never changes.
+    const GOLDEN: &str = include_str!("golden/directory-1.json");
+
+    fn sample() -> DirectoryMark {
+        DirectoryMark {
+            path: "/srv/db".into(),
+            identity: Some(Identity { inode: 2, created: Some(Duration::new(1_700_000_000, 5)) }),
+            boot_id: "first".into(),
+            is_retired: true,
+            is_in_memory: true,
+        }
+    }
+
+    #[test]
+    fn a_mark_is_stored_as_in_the_golden_file() {
+        let dir = tempfile::tempdir().unwrap();
+        write(dir.path(), &sample()).unwrap();
+        assert_eq!(fs::read_to_string(dir.path().join("directory.json")).unwrap(), GOLDEN.trim_end());
+        assert_eq!(read(dir.path()), Some(sample()));
+    }
+
+    #[test]
+    fn a_failed_write_is_an_error_unless_the_directory_has_a_mark() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join(TEMPORARY)).unwrap();
+        let rebooted = || DirectoryMark { boot_id: "second".into(), ..sample() };
+        assert!(record_use(dir.path(), rebooted()).is_err());
+        fs::write(dir.path().join(FILE), GOLDEN).unwrap();
+        assert!(record_use(dir.path(), rebooted()).is_ok());
+    }
 }

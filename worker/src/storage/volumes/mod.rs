@@ -45,7 +45,7 @@ mod unwritten;
 
 pub use anonymous::KeepError;
 pub use copies::{StepContext, VolumeCopies, VolumeStepError};
-pub(crate) use directory_mark::DirectoryError;
+pub(crate) use directory_mark::{DirectoryError, MarkError};
 pub use named::{NamedVolume, NamedVolumeError, NamedVolumes};
 pub(crate) use project_files::Seed;
 pub(crate) use transfer::TransferError;
