@@ -142,6 +142,14 @@ pub enum CliError {
     /// Services of a stack did not become what was asked for.
     #[error(transparent)]
     StackNotConverged(#[from] StackNotConverged),
+    /// Volumes kept their own versions of tracked project files. Each string names files and their node.
+    #[error(
+        "the change was applied, but volumes kept their own versions of these project files:\n  {}\nsave them with \
+         'shoal cp' if you need them, then run 'shoal stack deploy --overwrite-project-files' in a checkout of the \
+         version that should run",
+        .0.join("\n  ")
+    )]
+    Undelivered(Vec<String>),
     /// Compose files are wrong; nothing was sent.
     #[error(transparent)]
     Compose(#[from] ComposeErrors),

@@ -36,6 +36,7 @@ pub mod node;
 pub mod payload;
 pub mod plugin;
 pub mod port_forward;
+mod project_delivery;
 pub mod registry;
 mod resolve_target;
 mod retry;

@@ -15,6 +15,7 @@ pub(super) fn run(volumes: &Volumes, query: ProjectQuery) -> ProjectQueryResult 
     ProjectQueryResult {
         host_paths: found(query.host_paths, has_contents),
         compose_files: found(query.compose_files, digest),
+        undelivered: found(query.volumes.clone(), |name| volumes.undelivered(name)),
         volumes: found(query.volumes, |name| volumes.project_volume(name)),
         tracked: query.tracked.map(|files| {
             volumes

@@ -11,7 +11,7 @@ use crate::{
     args::stack::DeployArgs,
     builds::ProgressMode,
     client::Client,
-    commands::{cluster_support, image::resolve, route},
+    commands::{cluster_support, image::resolve, project_delivery, route},
     error::CliError,
     output::{
         deploy_summary::{DeployOutcome, Summary},
@@ -42,6 +42,9 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     };
     if let Some(takeover) = takeover {
         result = takeover.finish(session, result, applied.release.as_ref()).await;
+    }
+    if let Ok(outcome @ (DeployOutcome::Succeeded | DeployOutcome::AwaitingPromotion)) = result {
+        result = project_delivery::verify(session, &applied.services).await.map(|()| outcome);
     }
     if args.format.is_none() {
         return result.map(drop);

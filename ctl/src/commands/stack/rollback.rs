@@ -4,9 +4,10 @@ use super::{Session, converge::Wait, deploy, release};
 use crate::{
     args::{service::WaitArgs, stack::RollbackArgs},
     client::Client,
-    commands::retry::until_over,
+    commands::{project_delivery, retry::until_over},
     error::CliError,
     output::{deploy_summary::DeployOutcome, releases, stack_changes},
+    stack::NAMESPACE,
 };
 use proto::wire::{ListServicesRequest, Release, RollbackStackRequest, StackSpec};
 
@@ -29,7 +30,7 @@ pub async fn run(session: &Session, args: RollbackArgs) -> Result<(), CliError> 
         Some(rollback) => follow(session, &mut client, &spec, rollback, &args.wait).await.map(drop),
         None => {
             session.printer.note(&format!("stack {} already runs that release", spec.name));
-            Ok(())
+            verify_delivery(session, &spec).await
         }
     }
 }
@@ -74,5 +75,13 @@ async fn follow(
         |name: &str| rollback.services.iter().any(|it| it.name == name && it.changed && !it.is_step);
     services.retain(|it| !it.removing && it.spec.as_ref().is_some_and(|spec| is_restored(&spec.name)));
     let wait = Wait { session, spec, services: &services, args, rollback_on_failure: false };
-    wait.run(client, &mut Some(rollback)).await
+    let outcome = wait.run(client, &mut Some(rollback)).await?;
+    if outcome != DeployOutcome::Running {
+        verify_delivery(session, spec).await?;
+    }
+    Ok(outcome)
+}
+
+async fn verify_delivery(session: &Session, stack: &StackSpec) -> Result<(), CliError> {
+    project_delivery::verify_matching(session, |spec| spec.labels.get(NAMESPACE) == Some(&stack.name)).await
 }

@@ -7,7 +7,7 @@ use crate::{
         swarm::backup::{BucketArgs, ResumeArgs, TargetCommand},
     },
     client::Client,
-    commands::{cluster_support, retry::is_lost, service::converge},
+    commands::{cluster_support, project_delivery, retry::is_lost, service::converge},
     error::CliError,
     output::{progress::Goal, times},
     terminal,
@@ -196,12 +196,14 @@ async fn wait_for_volumes(session: &Session, client: &Client) -> Result<GetRecov
 
 async fn wait_for_services(session: &Session, client: &Client, ids: Vec<String>) -> Result<(), CliError> {
     let args = WaitArgs { detach: None, quiet: false };
+    let mut running = Vec::new();
     for service in ids {
         let service = match client.control().get_service(GetServiceRequest { service }).await {
             Err(status) if status.code() == Code::NotFound => continue,
             found => found.map_err(CliError::cluster)?.into_inner(),
         };
         converge::wait(session, client.clone(), &service, Goal::Restart, &args).await?;
+        running.push(service);
     }
-    Ok(())
+    project_delivery::verify(session, &running).await
 }

@@ -6,6 +6,7 @@ use crate::{
     commands::{
         Session,
         image::{SaveError, save::check_output},
+        project_delivery,
         volume_transfer::OutputFile,
     },
     error::CliError,
@@ -34,6 +35,7 @@ pub async fn run(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
     session.printer.note(&format!("Restored snapshot {} on node {}", restored.snapshot, restored.hostname));
     if args.new_name.is_none() {
         operations.await_services(&restored).await?;
+        project_delivery::verify_matching(session, |spec| restored.services.contains(&spec.name)).await?;
     }
     Ok(session.printer.line(&args.new_name.unwrap_or(args.name))?)
 }

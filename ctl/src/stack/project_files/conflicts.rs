@@ -4,6 +4,7 @@ use super::{Plan, Survey};
 use compose::At;
 use proto::{
     file_list::digest_of_paths,
+    model::sent_paths::SentPaths,
     wire::{InspectProjectRequest, InspectProjectResponse, TrackedFiles},
 };
 use std::{collections::BTreeSet, path::Path};
@@ -81,6 +82,26 @@ impl Plan {
         }
         self.sent.insert(source.clone(), sent);
     }
+}
+
+/// Returns a line for each sent path of a service whose tracked files have not all reached a node that runs it.
+pub fn undelivered(service: &str, paths: &SentPaths, response: &InspectProjectResponse) -> Vec<String> {
+    let mut lines = Vec::new();
+    for node in response.nodes.iter().filter(|node| node.running.iter().any(|name| name == service)) {
+        for (source, sent) in paths {
+            let Some(found) = node.found.as_ref().and_then(|it| it.undelivered.get(source)) else { continue };
+            if !found.error.is_empty() {
+                lines.push(format!(
+                    "{} on node {} (cannot be checked: {})",
+                    sent.path, node.hostname, found.error
+                ));
+            } else if found.digest == sent.digest.as_str() && !found.paths.is_empty() {
+                let files = if sent.is_file { sent.path.clone() } else { names(&sent.path, &found.paths) };
+                lines.push(format!("{files} on node {}", node.hostname));
+            }
+        }
+    }
+    lines
 }
 
 /// Returns the topmost paths that have left Git, but are wholly in the checkout, as after `git rm --cached`.

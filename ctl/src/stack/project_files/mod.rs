@@ -12,6 +12,7 @@ mod sent;
 mod tests;
 
 pub use archive::Archive;
+pub use conflicts::undelivered;
 pub use location::{Checkout, Survey};
 pub use plan::Plan;
 

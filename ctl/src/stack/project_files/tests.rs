@@ -10,7 +10,7 @@ use proto::{
     },
     wire::{
         InspectProjectResponse, NodeFailure, ProjectNode, ProjectQueryResult, ProjectVolume,
-        TrackedFilesCheck,
+        TrackedFilesCheck, UndeliveredFiles,
     },
 };
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -325,4 +325,22 @@ fn clearing_the_old_directory_of_a_moved_path_deletes_nothing_in_its_volume() {
     assert!(fixture.deploy(WRITABLE).1.report.errors()[0].to_string().contains("git restore"));
     fixture.tracked = Some(&[]);
     assert!(!fixture.deploy(WRITABLE).1.report.has_errors());
+}
+
+#[test]
+fn undelivered_files_count_only_for_the_current_archive_on_a_node_that_runs_the_service() {
+    let mut fixture = Fixture::in_git();
+    let volume = fixture.source(WRITABLE);
+    let (sent, current) = (parse(fixture.deployed[0].labels.get(SENT_LABEL)), fixture.sent(&volume).digest);
+    for (digest, running, expected) in [
+        (current.as_str(), "shop_web", "./site/page on node a"),
+        (current.as_str(), "shop_db", ""),
+        ("older", "shop_web", ""),
+    ] {
+        let files =
+            UndeliveredFiles { digest: digest.into(), paths: vec!["page".into()], error: String::new() };
+        fixture.node().undelivered.insert(volume.clone(), files);
+        fixture.cluster.nodes[0].running = vec![running.into()];
+        assert_eq!(undelivered("shop_web", &sent, &fixture.cluster).concat(), expected);
+    }
 }

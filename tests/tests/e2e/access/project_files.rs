@@ -85,5 +85,9 @@ fn writable_project_files_are_replaced_until_a_container_writes() -> Result<()> 
     assert_eq!(exec("busybox cat /site/page /site/upload")?, "six\nphoto\n");
     cluster.shoal(&["service", "rollback", "-q", "shop_web"])?;
     assert_eq!(exec("busybox cat /site/page /site/upload")?, "five\nphoto\n");
+    exec("echo own >/site/page")?;
+    let error = cluster.refused(&["service", "rollback", "-q", "shop_web"])?;
+    ensure!(error.contains("./site/page on node w1"), "{error}");
+    assert_eq!(exec("busybox cat /site/page")?, "own\n");
     cluster.finish()
 }

@@ -4,6 +4,7 @@
 //! <volume>/.delivery/list       the last delivery; valid only while the mark on `_data` has its digest
 //! <volume>/.delivery/unmarked   present if the file system has no marks, so that the list is trusted without one
 //! <volume>/.delivery/spent      the permissions to overwrite that earlier deliveries had, one per line
+//! <volume>/.delivery/pending    present if the last delivery was incomplete: its version, a newline, and its source's list
 //! <volume>/.delivery/staging    new entries, which are marked and synced here, and then renamed into `_data`
 //! ```
 //!
@@ -34,6 +35,7 @@ use worker_files::remove_tree;
 const LIST: &str = "list";
 const UNMARKED: &str = "unmarked";
 const SPENT: &str = "spent";
+const PENDING: &str = "pending";
 const STAGING: &str = "staging";
 
 /// The destination and the options of a delivery.
@@ -70,6 +72,22 @@ impl Delivery {
         Ok(plan)
     }
 
+    /// Returns the version of the last delivery if it was incomplete, with the paths that still do not follow it.
+    pub(super) fn undelivered(&self) -> io::Result<Option<(String, Vec<PathBuf>)>> {
+        let bytes = match fs::read(self.file(PENDING)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            bytes => bytes?,
+        };
+        let mut parts = bytes.splitn(2, |byte| *byte == b'\n');
+        let (Some(version), Some(wanted)) = (parts.next(), parts.next().and_then(file_list::decode)) else {
+            return Err(io::Error::other(format!("{} is malformed", self.file(PENDING).display())));
+        };
+        let Plan { remove, write, conflicts } =
+            plan(&self.observe(&Tree::open(&self.data)?, &wanted)?, false);
+        let paths = conflicts.into_iter().chain(remove).chain(write).collect();
+        Ok(Some((String::from_utf8_lossy(version).into_owned(), paths)))
+    }
+
     /// Delivers a source, and returns the paths that could not follow it. The caller holds the volume's lock. Idempotent.
     pub(super) fn run(&self, source: &Path, version: &str) -> io::Result<Vec<PathBuf>> {
         let (tree, wanted) = (Tree::open(&self.data)?, Tree::open(source)?.list()?);
@@ -87,13 +105,13 @@ impl Delivery {
         let digest = file_list::digest_of_paths(&plan(&trees, false).conflicts);
         let overwrite = permissions.iter().any(|it| it.starts_with(digest.as_str()));
         let Plan { remove, write, mut conflicts } = plan(&trees, overwrite);
-        // Nothing can be renamed into it.
-        if self.is_relocated() {
-            return Ok(conflicts.into_iter().chain(remove).chain(write).collect());
-        }
         let staging = self.file(STAGING);
         remove_tree(&staging)?;
         DirBuilder::new().recursive(true).mode(0o700).create(&staging)?;
+        // Nothing can be renamed into it.
+        if self.is_relocated() {
+            return self.finish(version, &wanted, conflicts.into_iter().chain(remove).chain(write).collect());
+        }
         for (index, path) in write.iter().enumerate() {
             let staged = staging.join(index.to_string());
             stage(&source.join(path), &staged)?;
@@ -128,6 +146,22 @@ impl Delivery {
         self.record(&tree, &trees.next_base(&conflicts))?;
         if conflicts.is_empty() {
             marks::set(&self.data, marks::VERSION, version)?;
+        }
+        self.finish(version, &wanted, conflicts)
+    }
+
+    /// Records whether the delivery is incomplete, and removes the staging directory.
+    fn finish(&self, version: &str, wanted: &FileList, conflicts: Vec<PathBuf>) -> io::Result<Vec<PathBuf>> {
+        let (staging, pending) = (self.file(STAGING), self.file(PENDING));
+        if !conflicts.is_empty() {
+            fs::write(
+                staging.join(PENDING),
+                [format!("{version}\n").into_bytes(), file_list::encode(wanted)].concat(),
+            )?;
+            sync(&staging)?;
+            fs::rename(staging.join(PENDING), pending)?;
+        } else if pending.exists() {
+            fs::remove_file(pending)?;
         }
         remove_tree(&staging).map(|()| conflicts)
     }

@@ -109,3 +109,16 @@ fn a_rollback_does_not_repeat_an_overwrite() {
         assert_eq!(read(&delivery.data), expected);
     }
 }
+
+#[test]
+fn an_incomplete_delivery_is_reported_until_its_conflicts_are_resolved() {
+    let (_dir, delivery) = volume();
+    deliver(&delivery, "a=1 b=1");
+    write(&delivery.data, "a=own b=own");
+    deliver(&delivery, "a=2 b=1");
+    assert_eq!(delivery.undelivered().unwrap(), Some(("a=2 b=1".to_owned(), vec![PathBuf::from("a")])));
+    write(&delivery.data, "a=2");
+    assert!(delivery.undelivered().unwrap().unwrap().1.is_empty());
+    deliver(&delivery, "a=2 b=1");
+    assert_eq!(delivery.undelivered().unwrap(), None);
+}

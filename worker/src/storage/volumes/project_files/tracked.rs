@@ -7,7 +7,7 @@ use crate::storage::volumes::{
 use proto::{
     file_list,
     model::{VolumeOptions, project_files::FILE_NAME, sent_paths::Tracked},
-    wire::{TrackedFiles, TrackedFilesCheck},
+    wire::{TrackedFiles, TrackedFilesCheck, UndeliveredFiles},
 };
 use std::{
     io,
@@ -18,7 +18,7 @@ use worker_files::remove_tree;
 
 impl Seed {
     /// Delivers the archive's files one by one. A conflict that arose after the deployment's check must not keep the service
-    /// down, so it is left to the next deployment.
+    /// down, so the client reports it, from [`Volumes::undelivered`].
     pub(crate) fn deliver(&self, options: &Tracked) -> Result<(), TransferError> {
         let Some((digest, archive)) = &self.archive else { return Ok(()) };
         let dir = self.data.parent().unwrap_or(&self.data);
@@ -54,6 +54,18 @@ impl Volumes {
         }
         named::check(source, &VolumeOptions::default()).ok()?;
         Some(self.named.join(source).join(DATA))
+    }
+
+    /// Reports the files that a volume or moved host path lacks, if its last delivery was incomplete.
+    pub(crate) fn undelivered(&self, source: &str) -> Option<UndeliveredFiles> {
+        Some(match delivery(&self.tracked_destination(source)?).undelivered().transpose()? {
+            Ok((version, paths)) => UndeliveredFiles {
+                digest: version.split(' ').next().unwrap_or_default().to_owned(),
+                paths: paths.iter().map(|path| path.display().to_string()).collect(),
+                error: String::new(),
+            },
+            Err(error) => UndeliveredFiles { error: error.to_string(), ..Default::default() },
+        })
     }
 
     /// Reports what a delivery would do.
