@@ -38,7 +38,8 @@ pub struct Tracked {
     /// Rises when a volume lacks some of the files, which replaces the tasks.
     #[serde(skip_serializing_if = "is_default")]
     pub revision: u64,
-    /// The sets of conflicts that the user chose to overwrite, as `DIGEST UNIX_MS`. A node uses each entry once.
+    /// The sets of conflicts that the user chose to overwrite, as `DIGEST UNIX_MS COPY_ID`. A node uses each entry once, and only
+    /// on that copy of the data.
     #[serde(skip_serializing_if = "is_default")]
     pub overwrite: Vec<String>,
     /// The paths that stay in the volume, because they have left Git but not the checkout.

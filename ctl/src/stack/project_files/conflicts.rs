@@ -68,7 +68,12 @@ impl Plan {
             let (files, node) =
                 (if is_file { at.value.clone() } else { names(at, &conflicts) }, &node.hostname);
             if overwrite {
-                tracked.overwrite.push(format!("{} {}", digest_of_paths(&conflicts), survey.now_ms));
+                tracked.overwrite.push(format!(
+                    "{} {} {}",
+                    digest_of_paths(&conflicts),
+                    survey.now_ms,
+                    found.copy_id
+                ));
                 self.decisions.insert(format!("{files}: overwritten on node {node}"));
             } else {
                 self.fail(at, &format!(

@@ -296,8 +296,13 @@ fn a_conflict_fails_unless_it_is_overwritten_or_the_file_has_only_left_git() {
     let volume = fixture.source(WRITABLE);
     fixture.node().volumes.insert(volume.clone(), ProjectVolume { has_data: true, ..Default::default() });
     let (conflicts, dropped) = (vec!["db".into(), "page".into()], vec!["db".into(), "gone".into()]);
-    fixture.node().tracked =
-        Some(TrackedFilesCheck { has_changes: true, conflicts, dropped, error: String::new() });
+    fixture.node().tracked = Some(TrackedFilesCheck {
+        has_changes: true,
+        conflicts,
+        dropped,
+        error: String::new(),
+        copy_id: "7".into(),
+    });
     let error = fixture.deploy(WRITABLE).1.report.errors()[0].to_string();
     assert!(error.contains(": ./site/page; ") && error.contains("--overwrite-project-files"), "{error}");
     assert_eq!(fixture.sent(&volume).tracked.unwrap().keep, ["db"]);
@@ -306,7 +311,7 @@ fn a_conflict_fails_unless_it_is_overwritten_or_the_file_has_only_left_git() {
     assert!(!report.has_errors() && report.warnings().is_empty());
     assert_eq!(
         fixture.sent(&volume).tracked.unwrap().overwrite,
-        [format!("{} 0", proto::file_list::digest_of_paths(&["page"]))]
+        [format!("{} 0 7", proto::file_list::digest_of_paths(&["page"]))]
     );
     fs::write(fixture.path("site/db"), "other rows").unwrap();
     assert!(warns(&fixture.deploy(WRITABLE).1, "has untracked files that are not updated"));

@@ -16,7 +16,7 @@ pub(super) mod marks;
 mod tests;
 mod tree;
 
-use super::{DELIVERY, copy, local, sync};
+use super::{DELIVERY, copy, directory_mark::identity, local, sync};
 use proto::file_list::{self, Content, FileList};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -47,7 +47,8 @@ pub(super) struct Delivery {
     pub inherits_owners: bool,
     /// The contents that filled the volume, by `./PATH` in ASCII escapes.
     pub seeded: BTreeMap<String, Content>,
-    /// The sets of conflicts that the source wins, once. Each entry starts with the digest of a set.
+    /// The sets of conflicts that the source wins, once. Each entry starts with the digest of a set, and ends with a
+    /// [`Self::copy_id`].
     pub overwrite: Vec<String>,
     /// Paths that have left the source, but stay in the volume with everything below them.
     pub keep: Vec<String>,
@@ -61,6 +62,11 @@ impl Delivery {
     /// Whether this version of the source was the last one, and had no conflicts.
     pub(super) fn is_done(&self, version: &str) -> bool {
         marks::get(&self.data, marks::VERSION).as_deref() == Some(version) && self.stored_list().is_some()
+    }
+
+    /// Identifies the data directory. A move or restore creates another one.
+    pub(super) fn copy_id(&self) -> io::Result<String> {
+        identity(&self.data).map(|it| format!("{}-{}", it.inode, it.created.unwrap_or_default().as_nanos()))
     }
 
     /// Returns the plan for a source without changing anything.
@@ -98,10 +104,13 @@ impl Delivery {
             trees.base.remove(path);
             tree.at(path, |at| marks::remove(at, marks::ENTRY))?;
         }
-        // A rollback repeats an old permission, which does not cover what containers wrote since.
+        // A rollback repeats an old permission, which does not cover what containers wrote since. The spent ones stay on
+        // this node, so each is valid only for the copy that the user saw.
+        let suffix = format!(" {}", self.copy_id()?);
         let spent = fs::read_to_string(self.file(SPENT)).unwrap_or_default();
         let mut permissions = self.overwrite.clone();
-        permissions.retain(|it| !spent.lines().any(|line| line == it.as_str()));
+        permissions
+            .retain(|it| it.ends_with(suffix.as_str()) && !spent.lines().any(|line| line == it.as_str()));
         let digest = file_list::digest_of_paths(&plan(&trees, false).conflicts);
         let overwrite = permissions.iter().any(|it| it.starts_with(digest.as_str()));
         let Plan { remove, write, mut conflicts } = plan(&trees, overwrite);

@@ -31,6 +31,10 @@ fn deliver(delivery: &Delivery, files: &str) -> Vec<PathBuf> {
     delivery.run(source.path(), files).unwrap()
 }
 
+fn permission(delivery: &Delivery, conflicts: &[impl AsRef<Path>], time: u64) -> Vec<String> {
+    vec![format!("{} {time} {}", file_list::digest_of_paths(conflicts), delivery.copy_id().unwrap())]
+}
+
 #[test]
 fn updates_and_rollbacks_leave_the_changes_of_containers() {
     let (_dir, delivery) = volume();
@@ -51,7 +55,7 @@ fn a_conflict_stays_until_it_is_overwritten_once() {
     for _ in 0..2 {
         assert_eq!(deliver(&delivery, "a=2"), [PathBuf::from("a")]);
     }
-    delivery.overwrite.push(file_list::digest_of_paths(&["a"]));
+    delivery.overwrite = permission(&delivery, &["a"], 1);
     for expected in ["a=2", "a=later"] {
         assert!(deliver(&delivery, "a=2").is_empty());
         assert_eq!(read(&delivery.data), expected);
@@ -66,7 +70,7 @@ fn no_symlink_of_a_container_is_followed() {
     write(outside.path(), "a=1 b=1");
     fs::remove_dir_all(delivery.data.join("d")).unwrap();
     symlink(outside.path(), delivery.data.join("d")).unwrap();
-    delivery.overwrite = vec![file_list::digest_of_paths(&deliver(&delivery, "d/a=2"))];
+    delivery.overwrite = permission(&delivery, &deliver(&delivery, "d/a=2"), 1);
     deliver(&delivery, "d/a=2");
     assert_eq!([read(&delivery.data), read(outside.path())], ["d/a=2", "a=1 b=1"]);
 }
@@ -104,7 +108,7 @@ fn a_rollback_does_not_repeat_an_overwrite() {
         delivery.overwrite.clear();
         deliver(&delivery, "a=2");
         write(&delivery.data, "a=own");
-        delivery.overwrite.push(format!("{} {time}", file_list::digest_of_paths(&["a"])));
+        delivery.overwrite = permission(&delivery, &["a"], time);
         deliver(&delivery, "a=1");
         assert_eq!(read(&delivery.data), expected);
     }
@@ -121,4 +125,13 @@ fn an_incomplete_delivery_is_reported_until_its_conflicts_are_resolved() {
     assert!(delivery.undelivered().unwrap().unwrap().1.is_empty());
     deliver(&delivery, "a=2 b=1");
     assert_eq!(delivery.undelivered().unwrap(), None);
+}
+
+#[test]
+fn an_overwrite_does_not_apply_to_another_copy_of_the_data() {
+    let ((_dir, first), (_other, mut moved)) = (volume(), volume());
+    write(&moved.data, "a=own");
+    moved.overwrite = permission(&first, &["a"], 1);
+    assert_eq!(deliver(&moved, "a=1"), [PathBuf::from("a")]);
+    assert_eq!(read(&moved.data), "a=own");
 }

@@ -82,6 +82,7 @@ impl Volumes {
             has_changes: !(plan.write.is_empty() && plan.remove.is_empty() && plan.conflicts.is_empty()),
             conflicts: plan.conflicts.iter().map(text).collect(),
             dropped: dropped.map(text).collect(),
+            copy_id: Delivery::new(&data).copy_id()?,
             error: String::new(),
         })
     }
