@@ -145,6 +145,10 @@ pub(super) fn resolve(
                                     source,
                                 })?;
                             }
+                            // The runtime cannot create a mount point in a read-only parent.
+                            if moved.subpath.is_none() && is_own_mount_point(&mounts, source, &mount.target) {
+                                bind_sources.find(source, &mount.target, true)?;
+                            }
                             (moved.data, moved.subpath)
                         }
                         None => (bind_sources.find(source, &mount.target, options.create_source)?, None),
@@ -188,6 +192,15 @@ pub(super) fn resolve(
         resolved.mounts.push(ResolvedMount { target, read_only, source });
     }
     Ok(resolved)
+}
+
+/// Whether a read-only bind mount of a parent already shows the host path `source` at `target`.
+fn is_own_mount_point(mounts: &[Mount], source: &str, target: &str) -> bool {
+    mounts.iter().filter(|outer| outer.read_only && outer.target != target).any(|outer| {
+        let MountKind::Bind { source: parent, .. } = &outer.kind else { return false };
+        let rest = Path::new(target).strip_prefix(&outer.target);
+        rest.is_ok_and(|rest| Path::new(parent).join(rest) == Path::new(source))
+    })
 }
 
 /// Returns the propagation of a bind mount. As in Docker, a source that contains the daemon's data is `rslave`: a private copy

@@ -113,17 +113,22 @@ impl Planner<'_> {
         if let Some(old) = all.iter_mut().find(|it| it.target == new.target) {
             *old = new;
         }
-        if matches!(location, Location::Bind(_)) {
-            return;
-        }
         // A parent shows the data that other mounts write below it, as it would on one machine.
+        let is_bind = matches!(location, Location::Bind(_));
         for (rest, location) in separate_children(survey, path) {
+            if is_bind && !survey.binds_child(mount, rest) {
+                continue;
+            }
             let target = child(&mount.mount.target, rest);
             let is_covered = |it: &Mount| {
                 below(&target, &it.target).is_some() && below(&mount.mount.target, &it.target).is_none()
             };
             if !mounts_of(&mount.service).iter().any(is_covered) {
-                let bind = Mount { target, ..mount.mount.clone() };
+                let mut bind = Mount { target, ..mount.mount.clone() };
+                if is_bind {
+                    // The writer may not have created it yet.
+                    bind.bind.get_or_insert_default().create_source = true;
+                }
                 all.push(self.convert(&mount.path.with(child(path, rest)), &location, &bind));
             }
         }

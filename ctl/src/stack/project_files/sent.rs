@@ -64,7 +64,9 @@ impl Planner<'_> {
         }
         let live_nodes = survey.live_nodes(source, deployed.as_ref(), false);
         let packed = match survey.shown_data(at) {
-            Some(inner) => Err(format!("it contains the writable path {inner}: move that out of it")),
+            Some(inner) => Err(format!(
+                "it contains the writable path {inner}: mount that at its place in this directory too"
+            )),
             None => pack(
                 Some(Path::new(directory).join(at.as_str()).as_path()),
                 &layout(survey, at),
@@ -241,12 +243,28 @@ impl Survey {
         live
     }
 
+    /// Whether a read-only bind mount gets a second one for the writable path `rest` below it, which then follows its data. One
+    /// that is deployed without a copy gets none, because that would replace the tasks of an unchanged service.
+    pub(super) fn binds_child(&self, mount: &ProjectMount, rest: &str) -> bool {
+        let Location::Bind(source) = self.locate(mount) else { return false };
+        let (path, target) = (child(&mount.path, rest), child(&mount.mount.target, rest));
+        let is_separable = self.data_paths().into_iter().all(|data| below(&mount.path, data).is_none())
+            && self.locate_data(&path) == Location::Bind(child(&source, rest))
+            && Local::of(&self.checkout.directory, &path) != Local::Unportable;
+        let deployed = self.deployed.iter().filter(|it| it.name == mount.service.name);
+        let has_it = deployed.flat_map(mounts_of).any(|it| it.target == target);
+        let may_add = self.deployed_mount(mount).is_none() || self.deployed_sent(&source).is_some();
+        is_separable && (has_it || (self.cluster.delivers_files && may_add))
+    }
+
     /// Returns a writable path that some service sees only through a read-only parent. A copy would hide its data.
     fn shown_data(&self, parent: &str) -> Option<String> {
         let shows = |mount: &ProjectMount, rest: &str| {
             let (outer, target) = (&mount.mount.target, child(&mount.mount.target, rest));
             let mut others = mounts_of(&mount.service).iter().filter(|it| below(outer, &it.target).is_none());
-            mount.path.value == parent && !others.any(|it| below(&target, &it.target).is_some())
+            mount.path.value == parent
+                && !others.any(|it| below(&target, &it.target).is_some())
+                && !self.binds_child(mount, rest)
         };
         let mut children = separate_children(self, parent).into_iter().map(|(rest, _)| rest);
         children.find(|rest| self.mounts.iter().any(|it| shows(it, rest))).map(|rest| child(parent, rest))

@@ -349,3 +349,19 @@ fn undelivered_files_count_only_for_the_current_archive_on_a_node_that_runs_the_
         assert_eq!(undelivered("shop_web", &sent, &fixture.cluster).concat(), expected);
     }
 }
+
+#[test]
+fn a_bound_parent_of_a_writable_path_is_sent_unless_that_would_replace_tasks() {
+    for (target, is_new, count, is_sent) in
+        [("/site", true, 3, true), ("/site", false, 2, false), ("/app/site", false, 2, true)]
+    {
+        let (mut fixture, keys) = (Fixture::in_git(), format!("volumes: ['.:/app:ro', './site:{target}']"));
+        let (root, site) = (fixture.provide("."), fixture.provide("site"));
+        fixture.cluster.delivers_files = is_new;
+        let before = fixture.deploy(&keys).0;
+        assert_eq!((before.len(), &before[count - 1].source), (count, &site));
+        fixture.cluster.delivers_files = true;
+        assert_eq!(fixture.deploy(&keys).0, before);
+        assert_eq!(parse(fixture.deployed[0].labels.get(SENT_LABEL)).contains_key(&root), is_sent);
+    }
+}

@@ -169,8 +169,12 @@ fn check_parents(state: &State, operation: &Operation, volume: &OperationVolume)
     let tasks =
         state.tasks_on(operation.source).filter(|task| is_live(task) && is_ready(state, operation.source));
     for task in tasks.filter(|task| stack_of(&task.spec.labels) == Some(stack.as_str())) {
+        // A parent is sent only if the writable paths below it have their own mounts. A task's labels may be outdated.
+        let service = state.service_named(&task.spec.name);
         let stays = |path: &&str| {
-            contains(path, &volume.name) && !operation.names().any(|moved| contains(moved, path))
+            contains(path, &volume.name)
+                && service.is_none_or(|it| !it.spec.has_copy_of(path))
+                && !operation.names().any(|moved| contains(moved, path))
         };
         if let Some(parent) = claims(&task.spec).map(|claim| claim.source).find(stays) {
             let (service, path) = (task.spec.name.clone(), volume.name.clone());

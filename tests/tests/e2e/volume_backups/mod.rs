@@ -10,6 +10,7 @@ pub(crate) mod kinds;
 mod lifecycle;
 mod nodes;
 mod offsite;
+mod project_files;
 mod shop;
 
 use crate::routes::shoal;
