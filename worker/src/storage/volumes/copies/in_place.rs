@@ -23,7 +23,7 @@ use std::{
     io,
     path::{Path, PathBuf},
 };
-use worker_core::host_directory::Identity;
+use worker_core::{delivery::journals, host_directory::Identity};
 use worker_files::{
     mirror::{self, Mirror, Pass},
     remove_tree,
@@ -135,13 +135,8 @@ impl Overwritten {
         let mut code = listed.map_err(|error| VolumeStepError::TrackedFiles(self.path.clone(), error))?;
         code.insert(".git".into());
         code.retain(|file| {
-            let has_journal = |root: &Path| {
-                ["-wal", "-journal"].iter().any(|suffix| {
-                    let mut journal = root.join(file).into_os_string();
-                    journal.push(suffix);
-                    !is_missing(Path::new(&journal))
-                })
-            };
+            let has_journal =
+                |root: &Path| journals(&root.join(file)).iter().any(|journal| !is_missing(journal));
             !is_missing(&self.path.join(file)) && !has_journal(&self.path) && !has_journal(source)
         });
         Ok(code)
