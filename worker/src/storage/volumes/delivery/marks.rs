@@ -39,17 +39,3 @@ pub(super) fn fingerprint(path: &Path, content: &Content) -> String {
     let digest = file_list::digest(&FileList::from([(path.to_owned(), content.clone().with_mode(0))]));
     digest[digest.len() - 32..].to_owned()
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proto::content_digest::{Algorithm, ContentDigest};
-
-    #[test]
-    fn the_golden_marks_match_their_entries() {
-        let file = Content::File(ContentDigest::of(Algorithm::Sha256, b"code"));
-        let entries = [Content::Directory, file, Content::symlink(Path::new("../index"))]
-            .map(|content| format!("{ENTRY}={}\n", fingerprint(Path::new("lib/code"), &content)));
-        assert_eq!(format!("{LIST}\n{VERSION}\n{}", entries.concat()), include_str!("../golden/marks-1.txt"));
-    }
-}

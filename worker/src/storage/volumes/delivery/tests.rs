@@ -135,3 +135,24 @@ fn an_overwrite_does_not_apply_to_another_copy_of_the_data() {
     assert_eq!(deliver(&moved, "a=1"), [PathBuf::from("a")]);
     assert_eq!(read(&moved.data), "a=own");
 }
+
+#[test]
+fn a_delivery_writes_the_marks_of_the_golden_file() {
+    let ((_dir, delivery), source) = (volume(), TempDir::new().unwrap());
+    write(source.path(), "d/a=1");
+    symlink("d/a", source.path().join("link")).unwrap();
+    delivery.run(source.path(), "one").unwrap();
+    if delivery.file(UNMARKED).exists() {
+        test_skip::unsupported_host("trusted extended attributes need root");
+        return;
+    }
+    let mut lines = BTreeSet::new();
+    for path in [".", "d", "d/a", "link"] {
+        let at = delivery.data.join(path);
+        let names = xattr::list(&at).unwrap().map(|name| name.into_string().unwrap());
+        for name in names.filter(|name| name.starts_with(marks::PREFIX)) {
+            lines.insert(format!("{path} {name} {}\n", marks::get(&at, &name).unwrap()));
+        }
+    }
+    assert_eq!(String::from_iter(lines), include_str!("golden/marks-14.txt"));
+}

@@ -25,3 +25,21 @@ impl SeedMark {
         marks::set(data, NAME, &serde_json::to_string(&mark)?).map(drop)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{fs, os::unix::fs::symlink};
+
+    #[test]
+    fn the_mark_in_the_golden_file_matches_its_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("d")).unwrap();
+        fs::write(dir.path().join("d/a"), "1").unwrap();
+        symlink("d/a", dir.path().join("link")).unwrap();
+        let (name, json) = include_str!("golden/seed-14.txt").trim_end().split_once(' ').unwrap();
+        let mark: SeedMark = serde_json::from_str(json).unwrap();
+        assert!(mark.contents.matches(dir.path()));
+        assert_eq!((NAME, serde_json::to_string(&mark).unwrap().as_str()), (name, json));
+    }
+}
