@@ -34,8 +34,8 @@ use crate::{
     volumes::stand_ins,
 };
 use proto::model::{
-    DesiredState, NodeId, ServiceId, SlotKey, TaskState, TaskStatus, Timestamp, host_path::contains,
-    stack::stack_of,
+    DesiredState, NodeId, ServiceId, ServiceSpec, SlotKey, TaskState, TaskStatus, Timestamp,
+    host_path::contains, stack::stack_of,
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -163,17 +163,21 @@ pub(super) fn check(state: &State, operation: &Operation, now: Timestamp) -> Res
     try_scheduling(state, operation, now)
 }
 
+/// Whether a service's next task has a copy of a read-only path. Sending one replaces no task, so a task's spec may lack it.
+fn is_sent(state: &State, spec: &ServiceSpec, path: &str) -> bool {
+    state.service_named(&spec.name).is_some_and(|service| service.spec.has_copy_of(path))
+}
+
 /// Rejects leaving a service of the same stack behind that sees a host path through a parent, and would see outdated files.
 fn check_parents(state: &State, operation: &Operation, volume: &OperationVolume) -> Result<(), BackupError> {
     let Owner::Stack(stack) = &volume.owner else { return Ok(()) };
     let tasks =
         state.tasks_on(operation.source).filter(|task| is_live(task) && is_ready(state, operation.source));
     for task in tasks.filter(|task| stack_of(&task.spec.labels) == Some(stack.as_str())) {
-        // A parent is sent only if the writable paths below it have their own mounts. A task's labels may be outdated.
-        let service = state.service_named(&task.spec.name);
+        // A parent is sent only if the writable paths below it have their own mounts.
         let stays = |path: &&str| {
             contains(path, &volume.name)
-                && service.is_none_or(|it| !it.spec.has_copy_of(path))
+                && !is_sent(state, &task.spec, path)
                 && !operation.names().any(|moved| contains(moved, path))
         };
         if let Some(parent) = claims(&task.spec).map(|claim| claim.source).find(stays) {
@@ -216,7 +220,7 @@ fn check_slot(mounter: Mounter<'_>, name: &str, operation: &Operation) -> Result
                 && state.volumes_named(&path).any(has_files)
                 && !state.volume(&path, target).is_some_and(has_files)
         };
-        if is_missing && !spec.has_copy_of(claim.source) {
+        if is_missing && !is_sent(state, spec, claim.source) {
             return Err(BackupError::HostPath { service, path, node });
         }
     }

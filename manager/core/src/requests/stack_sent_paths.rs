@@ -4,6 +4,7 @@ use super::service::put;
 use crate::state::{
     State, Transaction,
     derived::{claims::named_sources, tasks::is_live},
+    records::volumes::Storage,
 };
 use proto::model::{
     Service, ServiceSpec, Task,
@@ -17,7 +18,15 @@ pub(super) fn follow(state: &State, spec: &mut ServiceSpec, present: &Service) {
         return;
     }
     let is_used = |source: &str, sent: &SentPath| {
-        state.tasks_of(present.id).any(|task| is_live(task) && uses_archive(task, source, sent))
+        // The labels of releases from before a move may list its destination as having the checkout.
+        let has_moved = |task: &Task| {
+            task.node
+                .and_then(|node| state.volume(source, node))
+                .is_some_and(|copy| copy.storage == Storage::Moved)
+        };
+        state
+            .tasks_of(present.id)
+            .any(|task| is_live(task) && (uses_archive(task, source, sent) || has_moved(task)))
     };
     let (old, mut new) = (present.spec.sent_paths(), spec.sent_paths());
     let revision = |sent: &SentPath| sent.tracked.as_ref().map_or(0, |tracked| tracked.revision);

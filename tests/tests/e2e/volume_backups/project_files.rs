@@ -19,7 +19,7 @@ services:
 
 #[test]
 fn restores_and_rollbacks_name_the_project_files_that_they_keep() -> Result<()> {
-    let cluster = TestCluster::start(1, 1)?;
+    let cluster = TestCluster::start(1, 2)?;
     cluster.load_busybox()?;
     let project = cluster.shared_dir("shop")?;
     let (file, site) = (project.join("compose.yaml"), project.join("site"));
@@ -32,9 +32,14 @@ fn restores_and_rollbacks_name_the_project_files_that_they_keep() -> Result<()> 
     };
     let page = || shoal(&cluster, "exec shop_web.1 busybox cat /app/site/page");
 
-    shoal(&cluster, "node update --availability pause m1")?;
+    let set_others = |state: &str| {
+        ["m1", "w2"].iter().try_for_each(|node| {
+            shoal(&cluster, &format!("node update --availability {state} {node}")).map(drop)
+        })
+    };
+    set_others("pause")?;
     deploy("one", "")?;
-    shoal(&cluster, "node update --availability active m1")?;
+    set_others("active")?;
     shoal(&cluster, &format!("volume snapshot create {}", site.display()))?;
     deploy("two", "")?;
     rejected(&cluster, &format!("volume restore --node m1 {}", site.display()), "./site/page on node m1")?;
@@ -43,9 +48,11 @@ fn restores_and_rollbacks_name_the_project_files_that_they_keep() -> Result<()> 
     assert_eq!(page()?, "two");
 
     deploy("three", "")?;
-    shoal(&cluster, &format!("volume move {} w1", site.display()))?;
+    // The destination's checkout lacks the mount point.
+    fs::remove_dir_all(&site)?;
+    shoal(&cluster, &format!("volume move {} w2", site.display()))?;
     cluster.shoal(&["exec", "shop_web.1", "sh", "-c", "echo own >/site/page"])?;
-    rejected(&cluster, "stack rollback shop", "./site/page on node w1")?;
+    rejected(&cluster, "stack rollback shop", "./site/page on node w2")?;
     assert_eq!(page()?, "own");
     cluster.finish()
 }

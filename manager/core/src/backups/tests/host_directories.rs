@@ -5,7 +5,9 @@ use crate::state::records::{
     backups::StoredPolicy,
     volumes::{ProjectPath, Status, Storage},
 };
-use proto::model::{BindOptions, Id, MountKind, Timestamp, TokenDigest, User, UserRole};
+use proto::model::{
+    BindOptions, Id, MountKind, Timestamp, TokenDigest, User, UserRole, sent_paths::SENT_LABEL,
+};
 
 const PATH: &str = "/srv/shop/data";
 const NESTED: &str = "/srv/shop/data/uploads";
@@ -124,12 +126,18 @@ fn only_an_admin_starts_copying_a_directory_or_restores_into_it() {
 }
 
 #[test]
-fn a_path_does_not_leave_a_reader_of_its_parent_behind() {
+fn a_path_does_not_leave_a_reader_of_its_parent_behind_unless_that_is_sent() {
     let (mut cluster, _) = Cluster::with_path(true);
     let reader = cluster.harness.create(service("shop_files").of_stack("shop").mount(bind("/srv/shop")));
     cluster.harness.update(reader, |spec| spec.task.container.mounts[0].read_only = true);
     cluster.harness.settle();
     assert!(matches!(cluster.start(move_to("node-2")), Err(BackupError::SeenThroughParent { .. })));
+    let sent = format!(r#"{{"/srv/shop":{{"path":".","digest":"sha256:{}"}}}}"#, "0".repeat(64));
+    cluster.harness.update(reader, |spec| {
+        spec.labels.insert(SENT_LABEL.into(), sent.clone());
+    });
+    cluster.harness.settle();
+    cluster.start(move_to("node-2")).unwrap();
 }
 
 #[test]
