@@ -10,7 +10,7 @@ use super::{
     ports,
     reservations::{self, BeyondLimit},
     route::{self, Claims},
-    volume_passwords,
+    stack_sent_paths, volume_passwords,
 };
 use crate::{
     cron,
@@ -381,6 +381,9 @@ pub fn rollback(
     check_not_edge(service)?;
     let restored = route::translated_again(state, updater::begin_rollback(service, back, now)?, now)?;
     check_request(state, Some(service), &restored)?;
+    if stack_sent_paths::stay_outdated(state, &restored.spec, service) {
+        return Err(RollbackError::ProjectFiles(service.spec.name.to_string()).into());
+    }
     come_back(state, service, cron::updated(Some(service), restored, now))
 }
 

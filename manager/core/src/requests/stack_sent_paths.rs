@@ -48,6 +48,13 @@ pub(super) fn follow(state: &State, spec: &mut ServiceSpec, present: &Service) {
     }
 }
 
+/// Whether tasks would keep outdated files if a spec were applied as it is, as in a service's rollback.
+pub(super) fn stay_outdated(state: &State, spec: &ServiceSpec, present: &Service) -> bool {
+    let mut followed = spec.clone();
+    follow(state, &mut followed, present);
+    followed.task.force_update != spec.task.force_update
+}
+
 /// Whether a task's node lacks the checkout, or lacked it when the task was created.
 fn uses_archive(task: &Task, source: &str, sent: &SentPath) -> bool {
     let lacks = |sent: &SentPath| task.node.is_none_or(|node| !sent.live_nodes.contains(&node.to_string()));
@@ -68,7 +75,11 @@ pub(super) fn job_update(present: &Service, spec: &ServiceSpec) -> Option<Transa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{TestHarness, node, service};
+    use crate::{
+        requests::service::{ServiceError, rollback},
+        testing::{TestHarness, node, service},
+        updater::{GoBack, RollbackError},
+    };
     use proto::{
         content_digest::{Algorithm, ContentDigest},
         model::MountKind,
@@ -102,6 +113,11 @@ mod tests {
             spec.labels.clear();
             follow(&harness.state, &mut spec, present);
             assert_eq!(spec.has_copy_of("/shop/conf"), !has_checkout);
+
+            harness.update(web, |spec| send(spec, "two"));
+            let result = rollback(&harness.state, &harness.service(web), GoBack::default(), harness.now);
+            let is_rejected = matches!(result, Err(ServiceError::Rollback(RollbackError::ProjectFiles(_))));
+            assert_eq!(is_rejected, !has_checkout);
         }
     }
 }

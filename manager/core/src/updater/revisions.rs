@@ -24,7 +24,7 @@ pub struct GoBack {
     pub with_replicas: bool,
 }
 
-/// Says why a service can't be rolled back.
+/// Why a service cannot be rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RollbackError {
     /// It was never updated, or the last update was rolled back already.
@@ -48,6 +48,11 @@ pub enum RollbackError {
         /// Those it has.
         known: String,
     },
+    /// Its tasks would keep the project files of the current revision.
+    #[error(
+        "service `{0}` needs new tasks to get the project files of that revision: use `shoal stack rollback`"
+    )]
+    ProjectFiles(String),
 }
 
 /// A service that goes back because a user asks for it: to a revision, or to its previous spec. The specs
