@@ -105,9 +105,10 @@ impl Links {
         self.find(name).await?.ok_or_else(missing)
     }
 
-    /// Makes a bridge and switches it on.
+    /// Creates a bridge and sets it up. Its MAC address is fixed: by default it is that of a port, and removing that port
+    /// would leave stale ARP entries on the other nodes.
     pub async fn add_bridge(&self, name: &str) -> Result<(), LinkError> {
-        self.add(name, LinkBridge::new(name).up().build()).await
+        self.add(name, LinkBridge::new(name).address(vec![0x02, 0, 0, 0, 0, 1]).up().build()).await
     }
 
     /// Makes a pair of ends, this one as a port of a bridge and switched on.

@@ -24,7 +24,7 @@ impl TestCluster {
         std::fs::write(&outside, "")?;
         run(Command::new("unshare").arg(format!("--net={}", outside.display())).arg("true"))?;
         let lan = Lan { outside, _dir: dir };
-        lan.ip("link add bridge0 type bridge")?;
+        lan.ip("link add bridge0 address 02:00:00:00:00:02 type bridge")?;
         for address in addresses {
             let nodad = if address.contains(':') { "nodad" } else { "" };
             lan.ip(&format!("address add {address} dev bridge0 {nodad}"))?;

@@ -6,6 +6,7 @@ use std::{
     fs,
     io::{Read, Write},
     net::{IpAddr, SocketAddr, TcpListener, TcpStream},
+    process::Command,
     thread,
     time::Duration,
 };
@@ -94,6 +95,23 @@ async fn a_power_cut_ends_everything_of_the_node_and_nothing_of_others() {
     home.half_up().await;
     let addr = greet(m1, m1.addr().into()).await;
     assert_eq!(call(w1, addr, PATIENT).await, Some("10.88.0.51".into()));
+}
+
+#[tokio::test]
+async fn the_gateway_keeps_its_mac_address_when_nodes_lose_power() {
+    let home = Home::new();
+    let cluster = home.half_up().await;
+    let fabric = format!("--net={}", cluster.nodes()[0].namespace().with_file_name("fabric").display());
+    let mac = || {
+        let shown =
+            Command::new("nsenter").args([&fabric, "ip", "-br", "link", "show", "dev", "bridge"]).output();
+        String::from_utf8(shown.unwrap().stdout).unwrap().split_whitespace().nth(2).unwrap().to_owned()
+    };
+    let first = mac();
+    for node in cluster.nodes() {
+        node.power_off().await.unwrap();
+        assert_eq!(mac(), first);
+    }
 }
 
 fn child_of(pid: u32) -> u32 {
