@@ -6,7 +6,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
     /// Not numbers with units.
-    #[error("invalid duration `{0}`: expected numbers with units, such as 1m30s, 1.5h or 500ms")]
+    #[error("invalid duration `{0}`: expected numbers with units, such as 1m30s, 1.5h, 500ms, 7d or 2w")]
     Form(String),
     /// A fraction of a millisecond.
     #[error("`{0}` is finer than a millisecond: use whole milliseconds, such as 5ms")]

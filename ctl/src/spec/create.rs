@@ -160,7 +160,7 @@ mod tests {
 --mode: invalid value `globl`: expected one of replicated, global, replicated-job, global-job
 --replicas: `x` is not a count: expected an integer from 0 to 4294967295
 --endpoint-mode: invalid value `rr`: expected one of vip, dnsrr
---update-delay: invalid duration `5`: expected numbers with units, such as 1m30s, 1.5h or 500ms
+--update-delay: invalid duration `5`: expected numbers with units, such as 1m30s, 1.5h, 500ms, 7d or 2w
 --stop-signal: `NOPE` is not a signal: use a name such as SIGTERM or QUIT, or a number from 1 to 64
 --limit-memory: `64x` is not a size: expected a number with b, k, m, g or t, such as 64m or 1.5g
 --restart-condition: invalid value `always`: expected one of none, on-failure, any

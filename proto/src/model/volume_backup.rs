@@ -20,6 +20,10 @@ const KEEP_MAX: Duration = DAY.saturating_mul(3650);
 const COPIES_MAX: u32 = 8;
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
 const TEXT_BYTES_MAX: usize = 16 * 1024;
+/// How many intervals of a schedule are compared with `keep`. That covers a year of months.
+const INTERVALS_CHECKED: usize = 12;
+/// 2024-01-01. A fixed start makes the result of that comparison independent of the clock.
+const INTERVALS_START: Timestamp = Timestamp(1_704_067_200_000);
 
 /// When and how a volume is backed up. The default has no schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +80,18 @@ pub enum BackupPolicyError {
     /// `keep` is out of range.
     #[error("`keep` must be greater than 0 and at most {}", span(KEEP_MAX))]
     Keep,
+    /// `keep` would expire each snapshot before the next one is taken.
+    #[error(
+        "`keep` of {} is shorter than the schedule's interval of {}: raise it; `m` means minutes, so six months are 180d",
+        span(*.keep),
+        span(*.interval)
+    )]
+    KeepBelowInterval {
+        /// The policy's value.
+        keep: Duration,
+        /// The shortest time between two scheduled snapshots.
+        interval: Duration,
+    },
     /// `copies` is out of range.
     #[error("`copies` must be a number from 0 to {COPIES_MAX}")]
     Copies,
@@ -149,6 +165,28 @@ impl BackupPolicy {
         } else {
             Ok(())
         }
+    }
+
+    /// Rejects a `keep` below every interval of the schedule, unless it is the default. [`Self::validate`] accepts it, because
+    /// earlier versions stored such policies.
+    pub fn check_keep(&self) -> Result<(), BackupPolicyError> {
+        let Some(mut previous) = self.next(INTERVALS_START).filter(|_| self.keep != DEFAULT_KEEP) else {
+            return Ok(());
+        };
+        let mut intervals = Vec::new();
+        while intervals.len() < INTERVALS_CHECKED
+            && let Some(next) = self.next(previous)
+        {
+            if next.since(previous) <= self.keep {
+                return Ok(());
+            }
+            intervals.push(next.since(previous));
+            previous = next;
+        }
+        let shortest = intervals.into_iter().min();
+        shortest.map_or(Ok(()), |interval| {
+            Err(BackupPolicyError::KeepBelowInterval { keep: self.keep, interval })
+        })
     }
 
     /// Returns whether it runs any command in a task.
@@ -351,6 +389,23 @@ mod tests {
             let policy = format!("@daily,{options}").parse::<BackupPolicy>();
             assert_eq!(policy.and_then(|policy| policy.validate()), Err(error));
         }
+    }
+
+    #[test]
+    fn keep_must_reach_the_shortest_interval() {
+        let check = |text: &str| text.parse::<BackupPolicy>().unwrap().check_keep();
+        for text in [
+            "@daily,keep=1d",
+            "@every 5m,keep=6m",
+            "0 2 * * 1-5,keep=1d",
+            "@monthly,keep=29d",
+            "@yearly",
+            "off,keep=1s",
+        ] {
+            assert_eq!(check(text), Ok(()), "{text}");
+        }
+        let error = check("@daily,keep=6m").unwrap_err().to_string();
+        assert!(error.starts_with("`keep` of 6m is shorter than the schedule's interval of 1d"), "{error}");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::{
 use docker_core::times::{self, rfc3339};
 use proto::{
     byte_size::docker_decimal,
-    model::host_path::is_host_path,
+    model::{BackupPolicy, host_path::is_host_path},
     shell::quote_if_needed,
     wire::{BackupMode, ListVolumeBackupsResponse, Node, VolumeBackupStatus},
 };
@@ -143,11 +143,22 @@ fn summary(listed: &ListVolumeBackupsResponse) -> String {
         summary +=
             "; to cover project paths and anonymous volumes, run 'shoal swarm update --volume-backup' again";
     }
+    if let Some(volume) = relevant(listed).find(|volume| has_short_keep(volume)) {
+        summary += &format!(
+            "; no snapshot of {} expires until its `keep` covers the schedule's interval",
+            volume.name
+        );
+    }
     match listed.cluster_backup_at {
         _ if listed.target_url.is_empty() => format!("{summary}; no bucket"),
         Some(at) => format!("{summary}; cluster state copied {}", times::ago(at, listed.now).to_lowercase()),
         None => format!("{summary}; cluster state not copied yet"),
     }
+}
+
+fn has_short_keep(volume: &VolumeBackupStatus) -> bool {
+    let policy = volume.policy.clone().and_then(|policy| BackupPolicy::try_from(policy).ok());
+    policy.is_some_and(|policy| policy.check_keep().is_err())
 }
 
 /// Returns the most urgent problem of a volume. `is_lost` is whether its node was removed.

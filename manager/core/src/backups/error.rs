@@ -18,6 +18,8 @@ pub enum BackupError {
     InvalidName(String),
     #[error(transparent)]
     Policy(#[from] BackupPolicyError),
+    #[error("cannot set {subject}: {cause}")]
+    InvalidPolicy { subject: String, cause: BackupPolicyError },
     #[error(transparent)]
     Node(#[from] FindError),
     #[error(transparent)]
@@ -160,6 +162,7 @@ impl BackupError {
             Self::Invalid(_)
             | Self::InvalidName(_)
             | Self::Policy(_)
+            | Self::InvalidPolicy { .. }
             | Self::Node(_)
             | Self::AmbiguousSnapshot(_) => ErrorKind::Invalid,
             Self::Denied(_) | Self::HostDenied(_) | Self::DefaultDenied => ErrorKind::Denied,

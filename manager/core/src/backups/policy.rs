@@ -119,6 +119,9 @@ pub fn set_policy(
             ));
         }
         let known = state.backups().default_policy.as_ref();
+        if let Some(policy) = &policy {
+            warnings.extend(check_keep(known, policy, "the default backup policy")?);
+        }
         let policy = policy.filter(|it| it.cron.is_some()).map(|it| stored(state, known, it, None, now));
         return Ok((transaction(vec![BackupChange::SetPolicy { volume: None, policy }]), warnings));
     }
@@ -137,7 +140,10 @@ pub fn set_policy(
     {
         return Err(BackupError::NoVolume(volume.to_owned()));
     }
-    policy.iter().try_for_each(|policy| check_copies(state, volume, policy))?;
+    if let Some(policy) = &policy {
+        check_copies(state, volume, policy)?;
+        warnings.extend(check_keep(known, policy, &format!("the backup policy of volume {volume}"))?);
+    }
     // Until the volume has an owner, another stack may take its name, and would run the commands.
     let has_owner = state.volumes_named(volume).any(|copy| matches!(copy.owner, Owner::Stack(_)));
     let is_limited = user.is_some_and(|user| !user.stacks.is_empty());
@@ -173,6 +179,7 @@ pub fn declare_policies(
         check_level(state)?;
         let known = stored_policies.get(volume).map(|it| &**it);
         let declarer = known.and_then(|known| known.stack.as_deref());
+        warnings.extend(check_keep(known, policy, &format!("x-backup of volume {volume}"))?);
         if declarer == Some(stack) && known.is_some_and(|known| known.policy == *policy) {
             continue;
         }
@@ -244,6 +251,19 @@ fn stored(
         since,
         covers_all_storage: state.has_level(STORAGE_LEVEL),
     })
+}
+
+/// Rejects a `keep` below the schedule's interval. Returns a warning instead if the stored policy has the same two values.
+fn check_keep(
+    known: Option<&StoredPolicy>,
+    policy: &BackupPolicy,
+    subject: &str,
+) -> Result<Option<String>, BackupError> {
+    let Err(source) = policy.check_keep() else { return Ok(None) };
+    if known.is_some_and(|known| known.policy.keep == policy.keep && known.policy.cron == policy.cron) {
+        return Ok(Some(format!("{subject} expires no snapshot: {source}")));
+    }
+    Err(BackupError::InvalidPolicy { subject: subject.to_owned(), cause: source })
 }
 
 /// Rejects a schedule that cannot run on a volume's copies. A node that is down may return.

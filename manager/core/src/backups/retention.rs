@@ -15,7 +15,8 @@ pub(super) const HOUR: Duration = Duration::from_secs(3600);
 pub(super) const DAY: Duration = HOUR.saturating_mul(24);
 const ALWAYS_KEPT: usize = 3;
 
-/// Returns the IDs of the snapshots to remove from one repository. Nothing expires without a schedule, or in a damaged repository.
+/// Returns the IDs of the snapshots to remove from one repository. Nothing expires without a schedule, in a damaged repository,
+/// or under a `keep` below the schedule's interval, which is a mistyped unit.
 pub fn expired(state: &State, set: &BackupSet, location: Location, now: Timestamp) -> Vec<String> {
     let policy =
         policy_of(state, &set.name, set.node).filter(|it| it.cron.is_some() && !set.is_damaged(location));
@@ -38,6 +39,9 @@ pub fn expired(state: &State, set: &BackupSet, location: Location, now: Timestam
         if !is_retained && !protected.contains(snapshot.id.as_str()) {
             ids.push(snapshot.id.clone());
         }
+    }
+    if !ids.is_empty() && policy.check_keep().is_err() {
+        ids.clear();
     }
     ids
 }

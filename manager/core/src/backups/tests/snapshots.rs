@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     backups::retention::{DAY, HOUR},
-    state::records::backups::Location,
+    state::records::backups::{Location, StoredPolicy},
     testing::stack,
 };
 use proto::model::{BackupPolicy, Timestamp};
@@ -137,4 +137,32 @@ fn the_after_hook_of_a_failed_snapshot_precedes_the_next_snapshot() {
     cluster.advance(next, Phase::Running).unwrap();
     cluster.store(next);
     assert!(!needs_after_hook(&cluster.harness.state, &cluster.operation(next)));
+}
+
+#[test]
+fn a_keep_below_the_interval_is_rejected_and_a_stored_one_expires_nothing() {
+    let (mut cluster, spec) = (Cluster::with(db()), stack("shop").service(db()).build());
+    let policy: BackupPolicy = "@daily,keep=6m".parse().unwrap();
+    let warnings = |cluster: &Cluster| {
+        let (state, now) = (&cluster.harness.state, cluster.harness.now);
+        let declared = declare_policies(state, None, &spec, &[(DATA.to_owned(), policy.clone())].into(), now);
+        let set = |volume| set_policy(state, None, volume, Some(policy.clone()), now);
+        [declared, set(DATA), set("")].map(|result| result.ok().map(|(_, warnings)| warnings.join("")))
+    };
+    assert_eq!(warnings(&cluster), [None, None, None]);
+
+    for volume in [None, Some(DATA.to_owned())] {
+        let stack = volume.as_ref().map(|_| "shop".to_owned());
+        let stored =
+            StoredPolicy { policy: policy.clone(), stack, since: Timestamp(0), covers_all_storage: false };
+        cluster
+            .harness
+            .apply(&transaction(vec![BackupChange::SetPolicy { volume, policy: Some(Box::new(stored)) }]));
+    }
+    assert!(
+        warnings(&cluster).iter().all(|it| it.as_ref().is_some_and(|it| it.contains("expires no snapshot")))
+    );
+    (0..5).for_each(|_| cluster.take_snapshot());
+    let (state, set) = (&cluster.harness.state, cluster.set());
+    assert_eq!(expired(state, &set, destinations(state, &set)[0], cluster.harness.now + DAY), [""; 0]);
 }
