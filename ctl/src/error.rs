@@ -238,6 +238,9 @@ pub enum CliError {
     /// The answer to a question can't be read.
     #[error("cannot read the answer from standard input; use --force to skip the prompt")]
     Answer(#[source] io::Error),
+    /// A key, token, user name or password cannot be read.
+    #[error("cannot read standard input")]
+    Stdin(#[source] io::Error),
     /// Ctrl-C can't be listened for.
     #[error("cannot listen for Ctrl-C")]
     Signal(#[source] io::Error),

@@ -46,7 +46,7 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Cl
     if !args.token_stdin {
         session.printer.aside("Token or TSIG secret: ");
     }
-    let token = terminal::read_hidden().map_err(CliError::Answer)?;
+    let token = terminal::read_hidden().map_err(CliError::Stdin)?;
     if !args.token_stdin {
         session.printer.note("");
     }

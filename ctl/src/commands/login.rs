@@ -51,7 +51,7 @@ fn read(session: &Session, args: LoginArgs) -> Result<RegistryLogin, CliError> {
     let mut username = args.username.unwrap_or_default();
     if username.is_empty() && io::stdin().is_terminal() {
         session.printer.aside("Username: ");
-        io::stdin().read_line(&mut username).map_err(CliError::Answer)?;
+        io::stdin().read_line(&mut username).map_err(CliError::Stdin)?;
     }
     let username = username.trim().to_owned();
     if username.is_empty() || username.contains(':') {

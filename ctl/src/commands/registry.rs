@@ -67,11 +67,11 @@ fn wanted(session: &Session, args: LoginArgs) -> Result<RegistryLogin, CliError>
 pub(super) fn read_password(session: &Session, is_piped: bool) -> Result<String, CliError> {
     if is_piped && !io::stdin().is_terminal() {
         // A service account's JSON key has several lines.
-        let password = io::read_to_string(io::stdin()).map_err(CliError::Answer)?;
+        let password = terminal::read_text().map_err(CliError::Stdin)?;
         return Ok(password.trim_end_matches(['\r', '\n']).to_owned());
     }
     session.printer.aside("Password: ");
-    let password = terminal::read_hidden().map_err(CliError::Answer)?;
+    let password = terminal::read_hidden().map_err(CliError::Stdin)?;
     session.printer.note("");
     Ok(password)
 }

@@ -69,7 +69,7 @@ fn read_url(session: &Session, is_piped: bool) -> Result<String, Problems> {
         session.printer.note("");
     }
     let line = line.map_err(|error| Problems::one("URL", format!("cannot read stdin: {error}")))?;
-    match line.trim_start_matches('\u{feff}').trim() {
+    match line.trim() {
         "" => Err(Problems::one("URL", "is empty: enter it at the prompt, or pipe it in with --url-stdin")),
         url => Ok(url.to_owned()),
     }

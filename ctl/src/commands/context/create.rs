@@ -1,9 +1,8 @@
 //! `context create`.
 
 use super::Session;
-use crate::{args::context::CreateArgs, certify, contexts::Contexts, error::CliError};
+use crate::{args::context::CreateArgs, certify, contexts::Contexts, error::CliError, terminal};
 use proto::model::{Name, Problems};
-use std::io;
 
 /// Makes a context.
 pub async fn run(session: &Session, contexts: &Contexts, args: CreateArgs) -> Result<(), CliError> {
@@ -12,11 +11,8 @@ pub async fn run(session: &Session, contexts: &Contexts, args: CreateArgs) -> Re
     let hosts = problems.take_all("--host", args.hosts.iter().map(|host| pki::transport::manager_addr(host)));
     let Some(name) = problems.finish(name)? else { return Ok(()) };
     contexts.check_free(&name)?;
-    let mut token = args.token;
-    if token == "-" {
-        token.clear();
-        io::stdin().read_line(&mut token).map_err(CliError::Answer)?;
-    }
+    let token =
+        if args.token == "-" { terminal::read_hidden().map_err(CliError::Stdin)? } else { args.token };
     let context = certify::enrol(name, hosts, &token).await?;
     contexts.save(&context)?;
     let (name, user, role) = (&context.name, &context.user, &context.role);

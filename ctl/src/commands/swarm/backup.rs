@@ -6,6 +6,7 @@ use crate::{
     client::Client,
     error::CliError,
     output::{backups, listing, sizes, times},
+    terminal,
 };
 use ::daemon::backup::{BackupError, BackupKey, Header, KeyError, VerifyError, verify, whole_file};
 use proto::wire::{
@@ -311,9 +312,8 @@ fn given_key(args: &KeyArgs) -> Result<Option<String>, BackupFault> {
     match args.key_file.as_deref() {
         None => Ok(std::env::var(KEY_VARIABLE).ok().filter(|key| !key.is_empty())),
         Some("-") => {
-            let mut key = String::new();
-            let read = io::stdin().lock().read_to_string(&mut key);
-            read.map_err(|source| BackupFault::Read { path: "standard input".into(), source })?;
+            let key = terminal::read_text()
+                .map_err(|source| BackupFault::Read { path: "standard input".into(), source })?;
             Ok(Some(key.trim().to_owned()))
         }
         Some(path) => {

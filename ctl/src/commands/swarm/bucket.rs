@@ -82,7 +82,7 @@ pub(super) fn read_target(url: String, args: BucketArgs) -> Result<BackupTarget,
         }
         None => String::new(),
     };
-    let secret_key = terminal::read_hidden().map_err(CliError::Answer)?.trim().to_owned();
+    let secret_key = terminal::read_hidden().map_err(CliError::Stdin)?.trim().to_owned();
     Ok(BackupTarget { url, access_key, secret_key, region: args.region.unwrap_or_default(), ca_pem })
 }
 

@@ -13,7 +13,7 @@ pub async fn run(session: &Session) -> Result<(), CliError> {
         return Err(CliError::NotHere("this node is not locked".into()));
     }
     session.printer.aside("Please enter unlock key: ");
-    let key = terminal::read_hidden().map_err(CliError::Answer)?.trim().to_owned();
+    let key = terminal::read_hidden().map_err(CliError::Stdin)?.trim().to_owned();
     session.printer.note("");
     node.unlock(UnlockRequest { key }).await.map_err(CliError::node)?;
     Ok(())
