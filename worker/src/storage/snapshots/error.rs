@@ -4,6 +4,8 @@ use proto::error_chain::full_chain;
 use std::{io, time::Duration};
 use tonic::{Code, Status};
 
+const URL_FORM: &str = "s3:https://HOST/BUCKET[/PREFIX], without the bucket in HOST";
+
 /// A failed restic command. The strings are restic's own output, unless stated otherwise.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs)] // The messages describe the variants.
@@ -22,8 +24,17 @@ pub enum ResticError {
     NoRepository,
     #[error("the repository does not have the snapshot: choose another one")]
     NoSnapshot,
-    #[error("wrong key: use the backup key with which the repository was created")]
+    #[error(
+        "wrong key: use the backup key with which the repository was created; a bucket's URL must be {URL_FORM}"
+    )]
     WrongKey,
+    #[error("the server does not list the files that were just written: the bucket's URL must be {URL_FORM}")]
+    NotListable,
+    #[error(
+        "access denied ({0}): if the key is limited to a prefix, allow s3:ListBucket on the whole bucket, or upgrade \
+         restic to 0.15 or later; otherwise check that it may write"
+    )]
+    CreationDenied(String),
     #[error("access denied ({0}): check the bucket's access key, secret key and permissions")]
     Denied(String),
     #[error(
@@ -55,11 +66,12 @@ impl From<ResticError> for Status {
         let code = match error {
             InvalidId(_) => Code::InvalidArgument,
             NoRepository | NoSnapshot => Code::NotFound,
-            WrongKey | Denied(_) => Code::PermissionDenied,
+            WrongKey | Denied(_) | CreationDenied(_) => Code::PermissionDenied,
             Damaged(_) | DamagedSnapshot(_) => Code::DataLoss,
             DiskFull(_) => Code::ResourceExhausted,
             // Not `UNAVAILABLE`, which callers take for a failure of this node, and retry.
             NotInstalled
+            | NotListable
             | TooOld(_)
             | Run(_)
             | Write(_)

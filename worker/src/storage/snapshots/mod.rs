@@ -34,6 +34,8 @@ const DATA: &str = "/_data";
 const DUMP: &str = "/dump";
 /// The first release with `restore --sparse`.
 const SPARSE_RELEASE: (u32, u32) = (0, 15);
+/// The first release that creates a repository with a key that is limited to a prefix of the bucket (restic's issue 4085).
+const PREFIX_KEY_RELEASE: (u32, u32) = (0, 15);
 
 /// The address and the credentials of a repository.
 pub struct ResticEndpoint {
@@ -71,7 +73,12 @@ impl Restic {
     /// Creates the repository if needed. Checks the password and, by taking a lock, write access.
     pub async fn init(&self) -> Result<(), ResticError> {
         match self.execute_locking(&Invocation::new(&["cat", "config"])).await {
-            Err(ResticError::NoRepository) => self.create().await,
+            Err(ResticError::NoRepository) => self.create().await?,
+            result => return result.map(drop),
+        }
+        // Creating a repository lists nothing, so it also succeeds at a URL where listings do not work.
+        match self.execute(&Invocation::new(&["cat", "config"])).await {
+            Err(ResticError::WrongKey | ResticError::NoRepository) => Err(ResticError::NotListable),
             result => result.map(drop),
         }
     }
@@ -243,7 +250,14 @@ impl Restic {
             // Copies then deduplicate with direct backups.
             invocation.args.push("--copy-chunker-params".to_owned());
         }
-        self.execute(&invocation).await.map(drop)
+        match self.execute(&invocation).await {
+            Err(ResticError::Denied(detail))
+                if self.repository.bucket.is_some() && self.binary.release < PREFIX_KEY_RELEASE =>
+            {
+                Err(ResticError::CreationDenied(detail))
+            }
+            result => result.map(drop),
+        }
     }
 
     /// Runs a command that takes a lock, and creates the repository if it is missing.
