@@ -26,9 +26,12 @@ impl VolumeCopies {
         file.sync_all().map_err(failed)
     }
 
-    /// Records that the dump's command has succeeded.
+    /// Records that the dump's command has succeeded. Rejects an empty dump, which would displace the good ones.
     pub(crate) fn complete_dump(&self, operation: &str, name: &str) -> Result<()> {
         let staging = self.staging_dir(operation, name)?;
+        if staging.join(PARTIAL).metadata().map_err(disk_error(&staging))?.len() == 0 {
+            return Err(VolumeStepError::EmptyDump);
+        }
         rename_durably(&staging.join(PARTIAL), &staging.join(DUMP)).map_err(disk_error(&staging))
     }
 

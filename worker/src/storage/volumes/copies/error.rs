@@ -72,7 +72,8 @@ pub enum VolumeStepError {
     /// The frozen pass over these volumes took too long.
     #[error(
         "cannot capture volume `{0}` within the maximum pause of {1:?}, so its containers were resumed: raise max-pause \
-         (max_pause in x-backup), keep the data directory on XFS or btrfs, or use mode `dump` or `stop`"
+         (max_pause in x-backup), or use mode `dump` or `stop`; XFS or btrfs helps with large files, and mode `live` \
+         with many uploads"
     )]
     PauseExceeded(String, Duration),
     /// A hook or dump command failed.
@@ -85,6 +86,11 @@ pub enum VolumeStepError {
         /// The end of its error output.
         stderr: String,
     },
+    /// A dump command succeeded without output.
+    #[error(
+        "it exited with 0, but printed nothing: write the dump to stdout, and avoid pipes, which hide failures"
+    )]
+    EmptyDump,
     /// An action on containers failed.
     #[error("cannot {0}")]
     Containers(String, #[source] Box<dyn Error + Send + Sync>),

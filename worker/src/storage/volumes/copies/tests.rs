@@ -290,6 +290,8 @@ fn a_dump_is_unreadable_until_its_command_has_succeeded() {
         node.copies.complete_dump("op", "db").unwrap();
         assert_eq!(fs::read(node.copies.dumped("op", "db").unwrap()).unwrap(), rows);
     }
+    node.copies.write_dump("op", "db", &mut iter::empty()).unwrap();
+    assert!(matches!(node.copies.complete_dump("op", "db"), Err(VolumeStepError::EmptyDump)));
 }
 
 #[test]
