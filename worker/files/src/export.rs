@@ -145,7 +145,9 @@ fn xattr_records(file: &OwnedFd) -> io::Result<Vec<u8>> {
         names => names?,
     };
     // An SELinux label belongs to the host's policy.
-    for name in names.filter(|name| name != "security.selinux") {
+    for name in
+        names.filter(|name| name != "security.selinux" && !crate::is_file_system_xattr(name.as_bytes()))
+    {
         let Some(value) = xattr::get_deref(&path, &name)? else { continue };
         let mut key = b"SCHILY.xattr.".to_vec();
         // A key ends at `=`. The escapes are those of GNU tar.

@@ -20,6 +20,7 @@ mod usage;
 mod visit;
 mod walk;
 mod watch;
+mod xattrs;
 
 #[cfg(test)]
 mod deep_tests;
@@ -40,6 +41,7 @@ pub use usage::{content_size, disk_usage, last_change};
 pub use visit::visit_tree;
 pub use walk::Walk;
 pub use watch::TreeWatch;
+pub use xattrs::is_file_system_xattr;
 
 /// Whose the copies are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Reads and applies the metadata of a file through a descriptor, which may be an `O_PATH` one of a symlink.
 
-use crate::root::by_descriptor;
+use crate::{is_file_system_xattr, root::by_descriptor};
 use rustix::fs::{
     AtFlags, CWD, FileType, Statx, StatxFlags, Timespec, Timestamps, UTIME_OMIT, statx, utimensat,
 };
@@ -11,7 +11,10 @@ use std::{
     io,
     os::{
         fd::BorrowedFd,
-        unix::fs::{PermissionsExt, chown},
+        unix::{
+            ffi::OsStrExt,
+            fs::{PermissionsExt, chown},
+        },
     },
     path::{Path, PathBuf},
 };
@@ -57,7 +60,8 @@ impl Attributes {
             }
         }
         for (name, value) in &self.xattrs {
-            if present.get(name) != Some(value) {
+            // A sender of version 0.3 includes those of its file system.
+            if present.get(name) != Some(value) && !is_file_system_xattr(name.as_bytes()) {
                 xattr::set_deref(&path, name, value).map_err(|error| {
                     io::Error::new(error.kind(), format!("cannot set xattr `{}`: {error}", name.display()))
                 })?;
@@ -87,7 +91,7 @@ fn xattrs(path: &Path) -> io::Result<BTreeMap<OsString, Vec<u8>>> {
         Err(error) if error.raw_os_error() == Some(nix::libc::EOPNOTSUPP) => return Ok(all),
         names => names?,
     };
-    for name in names {
+    for name in names.filter(|name| !is_file_system_xattr(name.as_bytes())) {
         if let Some(value) = xattr::get_deref(path, &name)? {
             all.insert(name, value);
         }
@@ -107,4 +111,24 @@ pub(super) fn file_type(stat: &Statx) -> FileType {
 /// Returns the path of a descriptor, for an error message.
 pub(super) fn path_of(file: BorrowedFd<'_>) -> PathBuf {
     fs::read_link(by_descriptor(&file)).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::fd::AsFd;
+
+    #[test]
+    fn the_attributes_of_a_file_system_are_neither_copied_nor_removed() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut attributes = Attributes::read(file.as_fd(), &stat_at(file.as_fd(), c"").unwrap()).unwrap();
+        attributes.xattrs.insert("btrfs.compression".into(), b"zstd".to_vec());
+        attributes.apply(file.as_fd()).unwrap();
+        // Only root may set this. XFS rejects the value, and lists the name only for a real ACL.
+        if xattr::set(file.path(), "trusted.SGI_ACL_FILE", b"acl").is_ok() {
+            attributes.apply(file.as_fd()).unwrap();
+            assert!(xattr::get(file.path(), "trusted.SGI_ACL_FILE").unwrap().is_some());
+        }
+        assert!(xattrs(file.path()).unwrap().keys().all(|name| name == SELINUX_LABEL));
+    }
 }

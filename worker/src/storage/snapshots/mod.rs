@@ -34,6 +34,8 @@ const DATA: &str = "/_data";
 const DUMP: &str = "/dump";
 /// The first release with `restore --sparse`.
 const SPARSE_RELEASE: (u32, u32) = (0, 15);
+/// The first release with `restore --exclude-xattr`.
+const XATTR_FILTER_RELEASE: (u32, u32) = (0, 18);
 /// The first release that creates a repository with a key that is limited to a prefix of the bucket (restic's issue 4085).
 const PREFIX_KEY_RELEASE: (u32, u32) = (0, 15);
 
@@ -142,6 +144,12 @@ impl Restic {
         };
         if self.binary.release >= SPARSE_RELEASE {
             invocation.args.push("--sparse".to_owned());
+        }
+        // restic removes the attributes that a snapshot lacks, and with XFS's alias of an ACL, the ACL.
+        if self.binary.release >= XATTR_FILTER_RELEASE {
+            invocation
+                .args
+                .extend(["--exclude-xattr=trusted.SGI_ACL_*", "--exclude-xattr=btrfs.*"].map(str::to_owned));
         }
         // `syncfs` reports the writeback errors since its descriptor was opened.
         let path = directory.to_owned();

@@ -24,6 +24,7 @@ use std::{
     },
     path::{Path, PathBuf},
 };
+use worker_files::is_file_system_xattr;
 use worker_images::{ArchiveEntry, ArchiveEntryKind as Kind, ArchiveReader};
 
 const ACCESS_ACL: &str = "system.posix_acl_access";
@@ -36,7 +37,8 @@ pub(crate) fn extract(from: impl Read, to: &Path, unprivileged: bool) -> Result<
     let mut archive = ArchiveReader::unlimited(decompress(from).map_err(TransferError::Stream)?, to);
     let root = File::open(to).map_err(disk_error(to))?;
     let (mut root_entry, mut is_empty) = (None, true);
-    while let Some(entry) = archive.next_entry()? {
+    while let Some(mut entry) = archive.next_entry()? {
+        entry.xattrs.retain(|(name, _)| !is_file_system_xattr(name));
         is_empty = false;
         let path = path_of(&entry.path);
         if unprivileged && let Some(what) = privilege(&entry) {
