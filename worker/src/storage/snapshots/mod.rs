@@ -234,7 +234,9 @@ impl Restic {
     /// Sends a dump, or a tar archive with the directory `_data`, as `data` events.
     pub async fn dump(&self, id: &str) -> Result<(), ResticError> {
         let (restic_id, snapshot) = self.find(id).await?;
-        let invocation = Invocation::new(&["dump", "--no-lock", "--quiet", &restic_id, path_of(&snapshot)]);
+        // An archive of `/_data` would lack the entry with that directory's owner and mode.
+        let path = if snapshot.mode() == BackupMode::Dump { DUMP } else { "/" };
+        let invocation = Invocation::new(&["dump", "--no-lock", "--quiet", &restic_id, path]);
         self.execute(&Invocation { stdout: Stdout::Forward, ..invocation }).await.map(drop)
     }
 

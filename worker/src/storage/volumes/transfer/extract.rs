@@ -1,7 +1,7 @@
 //! Extracts a volume's archive, with all metadata, into a new directory that no other process can enter.
 
 use super::{TransferError, disk_error};
-use crate::storage::volumes::{delivery::marks, image_root::by_descriptor};
+use crate::storage::volumes::{DATA, delivery::marks, image_root::by_descriptor};
 use build_core::compression::decompress;
 use nix::{
     errno::Errno,
@@ -12,6 +12,7 @@ use nix::{
     },
 };
 use std::{
+    collections::BTreeSet,
     ffi::{OsStr, OsString},
     fs::{self, File, Permissions},
     io::{self, Read},
@@ -19,7 +20,7 @@ use std::{
         fd::OwnedFd,
         unix::{
             ffi::{OsStrExt, OsStringExt},
-            fs::{PermissionsExt, lchown, symlink},
+            fs::{MetadataExt, PermissionsExt, lchown, symlink},
         },
     },
     path::{Path, PathBuf},
@@ -32,15 +33,24 @@ const DEFAULT_ACL: &str = "system.posix_acl_default";
 /// The mode of directories that have no entry in the archive.
 const IMPLIED_MODE: u32 = 0o755;
 
+/// The directories that had an entry of their own in an archive.
+pub(crate) struct Described {
+    /// Its root.
+    pub root: bool,
+    /// `_data` below its root.
+    pub data: bool,
+}
+
 /// Extracts a plain or compressed archive, and fails unless it is complete.
-pub(crate) fn extract(from: impl Read, to: &Path, unprivileged: bool) -> Result<(), TransferError> {
+pub(crate) fn extract(from: impl Read, to: &Path, unprivileged: bool) -> Result<Described, TransferError> {
     let mut archive = ArchiveReader::unlimited(decompress(from).map_err(TransferError::Stream)?, to);
     let root = File::open(to).map_err(disk_error(to))?;
-    let (mut root_entry, mut is_empty) = (None, true);
+    let (mut root_entry, mut is_empty, mut has_data) = (None, true, false);
     while let Some(mut entry) = archive.next_entry()? {
         entry.xattrs.retain(|(name, _)| !is_file_system_xattr(name));
         is_empty = false;
         let path = path_of(&entry.path);
+        has_data |= path == Path::new(DATA);
         if unprivileged && let Some(what) = privilege(&entry) {
             return Err(TransferError::Privileged { entry: path.to_owned(), what });
         }
@@ -54,12 +64,36 @@ pub(crate) fn extract(from: impl Read, to: &Path, unprivileged: bool) -> Result<
         return Err(TransferError::NoEntries);
     }
     archive.finish()?;
+    let described = Described { root: root_entry.is_some(), data: has_data };
     // Last, because the mode may open the directory to other users.
     let opened = match root_entry {
         Some(entry) => set_metadata(to, &entry),
         None => fs::set_permissions(to, Permissions::from_mode(IMPLIED_MODE)),
     };
-    opened.map_err(disk_error(to))
+    opened.map(|()| described).map_err(disk_error(to))
+}
+
+/// Returns the directory with a volume's files. A downloaded snapshot has only `_data`, whereas an export describes its root.
+pub(super) fn content(extracted: &Path, described: &Described) -> io::Result<PathBuf> {
+    let data = extracted.join(DATA);
+    let is_download = !described.root
+        && fs::symlink_metadata(&data).is_ok_and(|found| found.is_dir())
+        && fs::read_dir(extracted)?.nth(1).is_none();
+    if !is_download {
+        return Ok(extracted.to_owned());
+    }
+    // Version 0.3 omitted the directory's own entry. A user who owns all of its entries must be able to write to it.
+    if !described.data {
+        let mut owners = BTreeSet::new();
+        for entry in fs::read_dir(&data)? {
+            let found = entry?.metadata()?;
+            owners.insert((found.uid(), found.gid()));
+        }
+        if let Some((uid, gid)) = owners.pop_first().filter(|_| owners.is_empty()) {
+            lchown(&data, Some(uid), Some(gid))?;
+        }
+    }
+    Ok(data)
 }
 
 /// Describes the part of an entry that only an admin may import, if it has one.

@@ -68,9 +68,10 @@ impl Volumes {
         let staging = Staging::claim(&dir)?;
         remove_tree(&staging.path).map_err(failed)?;
         DirBuilder::new().mode(0o700).create(&staging.path).map_err(failed)?;
-        extract(from, &staging.path, unprivileged)?;
+        let described = extract(from, &staging.path, unprivileged)?;
+        let content = extract::content(&staging.path, &described).map_err(failed)?;
         sync(&staging.path).map_err(failed)?;
-        if commit(&dir, &staging.path, stack, users)? {
+        if commit(&dir, &content, stack, users)? {
             self.emit("create", name, None, Vec::new());
         }
         Ok(())

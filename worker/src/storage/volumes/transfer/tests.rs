@@ -69,6 +69,22 @@ impl TestNode {
     }
 }
 
+#[test]
+fn a_downloaded_snapshot_is_imported_without_its_top_directory() {
+    let node = TestNode::new();
+    node.sh("source", "mkdir -m 700 _data; echo order >_data/rows; touch other");
+    for (name, members, path, mode) in [
+        ("download", "_data", "rows", 0o700),
+        ("download-0.3", "_data/rows", "rows", 0o755),
+        ("export", "--exclude other .", "_data/rows", 0o755),
+        ("mixed", "_data other", "_data/rows", 0o755),
+    ] {
+        node.import(name, &node.sh("source", &format!("chmod 755 .; tar c {members}"))).unwrap();
+        assert_eq!(fs::read(node.data(name).join(path)).unwrap(), b"order\n", "{name}");
+        assert_eq!(fs::metadata(node.data(name)).unwrap().mode() & 0o777, mode, "{name}");
+    }
+}
+
 /// Builds an archive of empty entries, each with a type, a name and a link target.
 fn archive(entries: &[(EntryType, &str, &str)]) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
