@@ -56,7 +56,7 @@ async fn ctrl_c_cancels_a_move_and_reports_the_outcome() {
 
 #[tokio::test]
 async fn an_incomplete_download_keeps_the_previous_file() {
-    let chunk = |text: &str| Ok(VolumeSnapshotChunk { data: text.as_bytes().to_vec() });
+    let chunk = |text: &str| Ok(VolumeSnapshotChunk { data: text.as_bytes().to_vec(), ..Default::default() });
     let (fake, directory) = (start(VolumeScript::default()), tempfile::tempdir().unwrap());
     let path = directory.path().join("db.sql");
     for (chunks, status) in

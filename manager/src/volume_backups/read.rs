@@ -72,7 +72,7 @@ async fn next_chunk(mut step: RunningStep) -> Result<Option<(VolumeSnapshotChunk
         // Not the step's code: clients explain `UNAVAILABLE` as a loss of quorum.
         let event = step.next().await.map_err(|status| Status::failed_precondition(status.message()))?;
         match event {
-            Event::Data(data) => return Ok(Some((VolumeSnapshotChunk { data }, step))),
+            Event::Data(data) => return Ok(Some((VolumeSnapshotChunk { data, ..Default::default() }, step))),
             Event::Progress(_) => {}
             Event::Result(_) => return Ok(None),
         }

@@ -87,9 +87,12 @@ impl Driver<'_> {
             repository = relay;
         }
         let volume = self.operation.target_name(volume).to_owned();
-        self.step(target, Kind::Restore(Restore { volume, repository: Some(repository), snapshot }))
-            .await
-            .map(drop)
+        self.step(
+            target,
+            Kind::Restore(Restore { volume, repository: Some(repository), snapshot, ..Default::default() }),
+        )
+        .await
+        .map(drop)
     }
 }
 

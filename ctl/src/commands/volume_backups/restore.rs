@@ -29,7 +29,8 @@ pub async fn run(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
         return download(session, selector, (path != Path::new("-")).then_some(path)).await;
     }
     let new_name = args.new_name.clone().unwrap_or_default();
-    let restore = Restore { snapshot, new_name, to_node: args.node.unwrap_or_default() };
+    let restore =
+        Restore { snapshot, new_name, to_node: args.node.unwrap_or_default(), ..Default::default() };
     let mut operations = Operations::connect(session).await?;
     let restored = operations.run(&args.name, args.from, Kind::Restore(restore)).await?;
     session.printer.note(&format!("Restored snapshot {} on node {}", restored.snapshot, restored.hostname));

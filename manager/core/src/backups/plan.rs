@@ -301,7 +301,13 @@ impl<'a> Planner<'a> {
         for name in relocation::group(state, name, copy.node) {
             let copy = state.volume(&name, copy.node).ok_or_else(|| BackupError::NoVolume(name.clone()))?;
             let set = set_of(state, copy).map(|set| set.id);
-            volumes.push(OperationVolume { name, owner: copy.owner.clone(), set, snapshot: String::new() });
+            volumes.push(OperationVolume {
+                name,
+                owner: copy.owner.clone(),
+                set,
+                snapshot: String::new(),
+                from_volume: None,
+            });
         }
         let operation = self.operation(OperationKind::Move, volumes, copy.node);
         relocation::place(state, operation, target, self.now)
@@ -361,6 +367,7 @@ fn volume_of(set: &BackupSet, snapshot: &str) -> OperationVolume {
         owner: set.owner.clone(),
         set: Some(set.id),
         snapshot: snapshot.to_owned(),
+        from_volume: None,
     }
 }
 

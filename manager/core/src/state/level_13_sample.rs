@@ -200,6 +200,7 @@ fn add_backups(harness: &mut TestHarness) {
         owner: owner.clone(),
         set: Some(set.id),
         snapshot: "live".into(),
+        from_volume: None,
     };
     let policy = StoredPolicy {
         policy: "@hourly,copies=1".parse().unwrap(),

@@ -5,7 +5,7 @@ use crate::{
     state::{
         Change, NewTask, State,
         records::{
-            backups::{BackupChange, StoredPolicy},
+            backups::{BackupChange, BackupSet, DataLoss, Location, Operation, Replacement, StoredPolicy},
             releases::{Release, RouteCheck},
             volumes::{Storage, VolumeChange, VolumeRecord},
         },
@@ -17,7 +17,8 @@ use proto::model::{DesiredState, Id, SlotKey};
 
 const STORAGE: [(&str, Storage); 2] = [("bound", Storage::HostDirectory), ("/moved", Storage::Moved)];
 
-/// Adds a substitute, a task with the health grace, route checks, host directories and a policy that covers them.
+/// Adds a substitute, a task with the health grace, route checks, host directories, a policy that covers them, a set with
+/// a history of damage, and the undo of a restore.
 pub(super) fn add(harness: &mut TestHarness) {
     let (id, at) = (Id::from_bits(14_000_000), harness.now);
     harness.change(Change::PutService(Box::new(new_service(id, service("substituted").build(), at))));
@@ -32,6 +33,7 @@ pub(super) fn add(harness: &mut TestHarness) {
         moved: None,
     }));
     add_storage(harness);
+    add_backups(harness);
     add_release(harness);
 }
 
@@ -50,6 +52,26 @@ fn add_storage(harness: &mut TestHarness) {
         volume: None,
         policy: Some(Box::new(policy)),
     }]));
+}
+
+fn add_backups(harness: &mut TestHarness) {
+    let (copy, at) = (harness.state.volumes_named(STORAGE[0].0).next().unwrap().clone(), harness.now);
+    let set = BackupSet {
+        maintenance_failures: 2,
+        replacements: vec![Replacement { location: Location::Bucket, at, is_deleted: true }],
+        destroyed: Some((at, 3)),
+        loss: Some(DataLoss { snapshot: "good".into(), detected_at: Some(at) }),
+        is_expired: true,
+        ..BackupSet::new(Id::from_bits(14_000_003), &copy, at)
+    };
+    let earlier = Operation::clone(harness.state.backups().operations.values().next().unwrap());
+    let mut undo =
+        Operation { id: Id::from_bits(14_000_004), version: 0, sequence: harness.state.version(), ..earlier };
+    undo.volumes[0].from_volume = Some("replaced".into());
+    harness.change(Change::ChangeBackups(vec![
+        BackupChange::PutSet(Box::new(set)),
+        BackupChange::PutOperation(Box::new(undo)),
+    ]));
 }
 
 fn add_release(harness: &mut TestHarness) {
@@ -86,6 +108,10 @@ fn add_release(harness: &mut TestHarness) {
 pub(super) fn assert_present(state: &State) {
     assert!(state.tasks().any(|task| is_substitute(task)));
     assert!(state.task(Id::from_bits(14_000_002)).unwrap().health_grace);
+    let set = state.backups().set(Id::from_bits(14_000_003)).unwrap();
+    assert_eq!((set.maintenance_failures, set.replacements.len()), (2, 1));
+    assert!(set.is_expired && set.destroyed.is_some() && set.loss.is_some());
+    assert!(state.backups().operation(Id::from_bits(14_000_004)).unwrap().volumes[0].from_volume.is_some());
     assert!(state.backups().default_policy.as_ref().unwrap().covers_all_storage);
     assert!(
         state.stacks().any(|stack| state.latest_release(stack.id).is_some_and(|it| it.has_broken_routes()))

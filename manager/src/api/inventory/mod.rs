@@ -91,7 +91,7 @@ impl inventory_server::Inventory for InventoryService {
         request: Request<wire::ListNodeDataRequest>,
     ) -> Result<Response<wire::ListNodeDataResponse>, Status> {
         let data = self.node_data(&request.get_ref().node).await?;
-        Ok(Response::new(wire::ListNodeDataResponse { data }))
+        Ok(Response::new(wire::ListNodeDataResponse { data, snapshots: Vec::new() }))
     }
 
     async fn get_service_counters(

@@ -112,6 +112,45 @@ pub struct BackupSet {
     pub maintenance_error: Option<String>,
     /// When maintenance or a verification last succeeded.
     pub verified_at: Option<Timestamp>,
+    /// How many maintenance runs have failed in a row. This field and the following ones need feature level 14.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub maintenance_failures: u32,
+    /// The damaged repositories that new ones have replaced, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replacements: Vec<Replacement>,
+    /// The last time that damage destroyed the only copies of snapshots, and their number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destroyed: Option<(Timestamp, usize)>,
+    /// The snapshot to return to, if the volume has lost its data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<DataLoss>,
+    /// Whether the volume was removed with a stack whose TTL expired, so that the set is to be removed too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_expired: bool,
+}
+
+fn is_zero(count: &u32) -> bool {
+    *count == 0
+}
+
+/// The replacement of a damaged repository by the next generation at the same location.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replacement {
+    /// The location of both repositories.
+    pub location: Location,
+    /// When the new one took over.
+    pub at: Timestamp,
+    /// Whether the damaged one has been deleted.
+    pub is_deleted: bool,
+}
+
+/// The last snapshot from before a volume's data was given up, removed or mostly deleted. It does not expire.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataLoss {
+    /// The snapshot's ID.
+    pub snapshot: String,
+    /// When a snapshot found most of the data gone. `None` if a user gave it up or removed it.
+    pub detected_at: Option<Timestamp>,
 }
 
 /// Where a repository is.
@@ -214,10 +253,13 @@ pub struct OperationVolume {
     pub name: String,
     /// Its owner.
     pub owner: Owner,
-    /// Its backup set. Only a move may have none.
+    /// Its backup set. Only a move or an undo may have none.
     pub set: Option<SetId>,
     /// The snapshot that is taken or restored; empty for other kinds.
     pub snapshot: String,
+    /// The volume that a restore copies instead of a snapshot, to undo an earlier one. Needs feature level 14.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from_volume: Option<String>,
 }
 
 /// The committed progress of an operation. It can fail in any phase, which finishes it.
@@ -366,6 +408,11 @@ impl BackupSet {
             maintained_at: None,
             maintenance_error: None,
             verified_at: None,
+            maintenance_failures: 0,
+            replacements: Vec::new(),
+            destroyed: None,
+            loss: None,
+            is_expired: false,
         }
     }
 
