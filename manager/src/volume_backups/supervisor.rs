@@ -16,8 +16,6 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
-/// How many requested operations run at once. The schedule has its own limit.
-const REQUESTED_MAX: usize = 4;
 /// State changes come in bursts, and the schedule examines all volumes.
 const SCHEDULE_DELAY: Duration = Duration::from_secs(1);
 /// The longest wait for a time of day, since the clock may be set meanwhile.
@@ -115,11 +113,10 @@ fn may_start(state: &State, job: &Job, running: &[Job]) -> bool {
         (Job::Discard(id), _) => !running.contains(&Job::Drive(*id)),
         (_, Some(operation)) if operation.phase == Phase::Queued => {
             let driven: Vec<&Operation> = running.iter().filter_map(operation_of).collect();
-            let requested = driven.iter().filter(|other| !other.is_scheduled).count();
             // The driver of a finished operation may still be running its `after` commands.
             backups::may_begin(state, operation)
                 && !driven.iter().any(|other| other.conflicts_with(operation))
-                && (operation.is_scheduled || requested < REQUESTED_MAX)
+                && backups::has_capacity(state, operation, &driven)
         }
         _ => true,
     }

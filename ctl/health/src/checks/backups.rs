@@ -173,6 +173,7 @@ pub fn backup_problem(
         let node = if is_ambiguous { format!("{flag} {} ", quote_if_needed(node)) } else { String::new() };
         format!("{node}{}", quote_if_needed(&volume.name))
     };
+    let running = listed.operations.iter().find(|it| !it.is_finished && it.volumes.contains(&volume.name));
     let (reason, command) = match volume.snapshots.first() {
         Some(_) if volume.is_unreachable && !volume.services.is_empty() && listed.holds_services => {
             let command = "shoal swarm backup resume --services".to_owned();
@@ -189,6 +190,18 @@ pub fn backup_problem(
             (format!("its node {node} {state}; {last}"), Some(command))
         }
         _ if !volume.error.is_empty() => (format!("backup failed ({last}): {}", volume.error), None),
+        _ if volume.is_late
+            && let Some(running) = running =>
+        {
+            let since = times::ago(running.started_at, listed.now).to_lowercase();
+            (
+                format!(
+                    "backup is late, and waits for a {} that started {since} ({}); {last}",
+                    running.kind, running.step
+                ),
+                None,
+            )
+        }
         _ if volume.is_late => {
             let command = format!("shoal volume snapshot create {}", select("--node"));
             (

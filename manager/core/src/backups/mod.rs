@@ -12,6 +12,7 @@
 //! | `plan` | validating and planning an operation |
 //! | `relocation` | which volumes change nodes together, and where to |
 //! | `schedule` | which snapshots and maintenance are due |
+//! | `concurrency` | how many operations run at once |
 //! | `repositories` | choosing holders and sources, and recording their contents |
 //! | `retention` | which snapshots expire |
 //! | `phases` | transitions, cancellation and failure |
@@ -22,6 +23,7 @@
 //! | `status` | lateness and the listing |
 
 pub mod cluster_copy;
+mod concurrency;
 mod error;
 mod holds;
 mod mounts;
@@ -40,6 +42,7 @@ mod switch;
 #[cfg(test)]
 mod tests;
 
+pub use concurrency::has_capacity;
 pub use error::{BackupError, ErrorKind};
 pub(crate) use holds::decide;
 pub use holds::has_stopped;

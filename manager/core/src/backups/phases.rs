@@ -198,6 +198,10 @@ fn record_outcome(
             OperationKind::Snapshot { .. } => {
                 set.failures = if error.is_some() { set.failures.saturating_add(1) } else { 0 };
                 set.error = error.cloned();
+                // The delay of a retry counts from the failure, however long the attempt took.
+                if error.is_some() {
+                    set.attempted_at = Some(now);
+                }
                 if let Some(taken) = set.snapshots.iter_mut().find(|it| it.id == volume.snapshot) {
                     taken.is_pinned |= !operation.is_scheduled;
                 }

@@ -1,7 +1,7 @@
 //! Validates and plans the operations that users request.
 
 use super::{
-    BackupError, command_task, maintainable,
+    BackupError, cancel, command_task, maintainable,
     mounts::{mounters, service_names},
     policy::placement_warning,
     policy_of, relocation,
@@ -70,7 +70,7 @@ pub(super) fn check_name(name: &str) -> Result<(), BackupError> {
     }
 }
 
-/// Plans a user's operation. It queues behind a scheduled one, and is rejected while another user's runs.
+/// Plans a user's operation. It cancels or queues behind a scheduled one, and is rejected while another user's runs.
 pub fn start(
     state: &State,
     user: Option<&User>,
@@ -104,7 +104,20 @@ pub fn start(
     {
         return Err(Busy::of(other).into());
     }
-    Ok(planner.finish(operation))
+    let mut planned = planner.finish(operation);
+    for other in state.backups().active().filter(|other| preempts(&planned.operation, other)) {
+        planned.transaction.changes.extend(cancel(state, other.id, now)?.changes);
+    }
+    Ok(planned)
+}
+
+/// Returns whether a user's operation cancels a scheduled one instead of waiting for it. Maintenance resumes later, and a restore
+/// keeps the data that a snapshot would have stored.
+fn preempts(operation: &Operation, other: &Operation) -> bool {
+    other.is_scheduled
+        && other.conflicts_with(operation)
+        && (other.kind == OperationKind::Maintenance
+            || operation.kind == OperationKind::Restore { new_name: None } && other.kind.touches_volumes())
 }
 
 /// Builds one operation, and the changes to its sets.

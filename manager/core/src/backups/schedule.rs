@@ -1,6 +1,7 @@
 //! Which snapshots and maintenance are due.
 
 use super::{
+    concurrency::{NEVER, admits_maintenance, snapshot_start},
     expired, maintainable,
     mounts::mounters,
     plan::{Planner, captured_with},
@@ -21,9 +22,6 @@ use crate::{
 use proto::model::{BackupMode, BackupPolicy, IdSource, Timestamp};
 use std::time::Duration;
 
-/// Scheduled operations that run at once. The leader's node runs restic for most of them.
-const RUNNING_MAX: usize = 4;
-const RUNNING_PER_NODE_MAX: usize = 2;
 /// The delay before a failed snapshot is retried. It doubles with each failure, up to the next scheduled time.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// How many expired snapshots a repository collects before maintenance runs early.
@@ -50,8 +48,7 @@ enum Work<'a> {
 /// Returns the most overdue operation that can start. Times that were missed lead to a single run.
 pub fn next_due(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> Due {
     let backups = state.backups();
-    let running = Vec::from_iter(backups.active().filter(|it| it.is_scheduled));
-    if backups.is_standby || running.len() >= RUNNING_MAX {
+    if backups.is_standby {
         return Due::Never;
     }
     let is_idle = |name: &str| backups.active().all(|it| it.names().all(|busy| busy != name));
@@ -63,28 +60,36 @@ pub fn next_due(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> Due {
             all.push((at, Work::Snapshot(copy, policy.mode)));
         }
     }
-    all.extend(
-        backups
-            .sets
-            .values()
-            .filter_map(|set| Some((maintenance_due(state, set, now)?, Work::Maintenance(set)))),
-    );
+    if admits_maintenance(state) {
+        let sets = backups.sets.values();
+        all.extend(sets.filter_map(|set| Some((maintenance_due(state, set, now)?, Work::Maintenance(set)))));
+    }
     all.sort_by_key(|(at, _)| *at);
-    let next = all.into_iter().find(|(_, work)| match *work {
-        Work::Snapshot(copy, mode) => {
-            running.iter().filter(|it| it.source == copy.node).count() < RUNNING_PER_NODE_MAX
-                && captured_with(state, copy, mode).iter().all(|it| is_idle(&it.name))
+    let mut wake_at = NEVER;
+    for (due_at, work) in all {
+        if due_at >= wake_at {
+            break;
         }
-        Work::Maintenance(set) => is_idle(&set.name),
-    });
-    let mut planner = Planner::new(state, None, now, ids);
-    let operation = match next {
-        None => return Due::Never,
-        Some((at, _)) if at > now => return Due::At(at),
-        Some((_, Work::Snapshot(copy, mode))) => planner.snapshot(copy, mode),
-        Some((_, Work::Maintenance(set))) => planner.maintenance(set),
-    };
-    Due::Now(planner.finish(Operation { is_scheduled: true, ..operation }).transaction)
+        let start = match work {
+            Work::Snapshot(copy, mode)
+                if captured_with(state, copy, mode).iter().all(|it| is_idle(&it.name)) =>
+            {
+                due_at.max(snapshot_start(state, &copy.owner, copy.node))
+            }
+            Work::Maintenance(set) if is_idle(&set.name) => due_at,
+            _ => NEVER,
+        };
+        if start <= now {
+            let mut planner = Planner::new(state, None, now, ids);
+            let operation = match work {
+                Work::Snapshot(copy, mode) => planner.snapshot(copy, mode),
+                Work::Maintenance(set) => planner.maintenance(set),
+            };
+            return Due::Now(planner.finish(Operation { is_scheduled: true, ..operation }).transaction);
+        }
+        wake_at = wake_at.min(start);
+    }
+    if wake_at == NEVER { Due::Never } else { Due::At(wake_at) }
 }
 
 fn snapshot_due(

@@ -1,5 +1,6 @@
 //! Backups, restores and moves on a cluster of four nodes, where the stack `shop` has a database on the first.
 
+mod concurrency;
 mod faults;
 mod host_directories;
 mod operations;
