@@ -1,4 +1,4 @@
-//! Single events: failed releases, automatic rollbacks and failed job runs.
+//! Single events: failed releases, automatic rollbacks, failed job runs, and losses of data or snapshots.
 
 use crate::{
     Observed,
@@ -6,7 +6,10 @@ use crate::{
     problem::{Harm, Object},
     wording::with_cause,
 };
-use proto::wire::{Incident, Release, RolloutState, Service, release::State};
+use proto::{
+    shell::quote_if_needed,
+    wire::{Incident, Release, RolloutState, Service, VolumeBackupStatus, release::State},
+};
 
 /// How long an event is reported. It outlasts an election, and keeps old events from a new channel.
 pub(crate) const LIFETIME_MS: i64 = 3_600_000;
@@ -18,7 +21,13 @@ pub(crate) fn of(observed: &Observed, now_ms: i64) -> Vec<Incident> {
         let (started_at, notice) = failed_run(service, since).or_else(|| rollback(service, since))?;
         (!is_part_of_release(observed, service, started_at)).then_some(notice)
     });
-    releases.chain(services).collect()
+    releases.chain(services).chain(observed.backups.volumes.iter().filter_map(data_loss)).collect()
+}
+
+fn data_loss(volume: &VolumeBackupStatus) -> Option<Incident> {
+    let loss = volume.notice.as_ref()?;
+    let object = Object::new("data", &volume.name, &volume.stack, "volumes");
+    Some(notice(&object, loss.message.clone(), "volume snapshot ls", loss.at))
 }
 
 fn failed_release(stack: &str, releases: &[Release], since: i64) -> Option<Incident> {
@@ -62,6 +71,10 @@ fn is_part_of_release(observed: &Observed, service: &Service, started_at: i64) -
 
 /// The start identifies the event, because numbers begin again when an object is recreated.
 fn notice(object: &Object, reason: String, subcommand: &str, started_at: i64) -> Incident {
-    let problem = object.problem(Harm::Degraded, reason, &format!("shoal {subcommand} {}", object.name));
+    let problem = object.problem(
+        Harm::Degraded,
+        reason,
+        &format!("shoal {subcommand} {}", quote_if_needed(&object.name)),
+    );
     Incident { occurrence: started_at.to_string(), ..problem.to_wire() }
 }

@@ -18,7 +18,7 @@ use manager_core::{
     state::{
         Refusal, State, Transaction,
         records::{
-            backups::{BackupChange, BackupSet, ClusterCopy},
+            backups::{self, BackupChange, BackupSet, ClusterCopy},
             catalog::Catalog,
         },
     },
@@ -70,7 +70,7 @@ pub fn cluster_repository(target: &BackupTarget, key: &BackupKey) -> ResticRepos
 /// Returns the repository of a volume in the bucket.
 pub fn volume_repository(target: &BackupTarget, key: &BackupKey, set: &BackupSet) -> ResticRepository {
     ResticRepository {
-        path: set.repository(),
+        path: set.repository(backups::Location::Bucket),
         password: password(key, set.id),
         ..cluster_repository(target, key)
     }

@@ -4,77 +4,80 @@ use super::{driver::Driver, repositories::describe, steps::repository_step};
 use crate::clock::Clock;
 use manager_core::{
     backups,
-    state::records::backups::{BackupSet, Location, OperationKind},
+    state::records::backups::{BackupSet, Location, OperationKind, OperationVolume},
 };
-use proto::wire::{
-    ResticSnapshot,
-    repository_step::{Check, Forget, Kind as Action, List},
+use proto::{
+    model::cluster::STORAGE_LEVEL,
+    wire::{
+        ResticRepository, ResticSnapshot,
+        repository_step::{Check, Forget, Kind as Action, List},
+    },
 };
 use tonic::{Code, Status};
+use tracing::warn;
 
 impl Driver<'_> {
-    /// Checks each repository. Maintenance reads a part of the data, and then prunes those that passed.
+    /// Checks each repository. Maintenance then restores the missing copies, and prunes the repositories that passed.
     pub(super) async fn maintain(&self) -> Result<(), Status> {
-        let is_verify = self.operation.kind == OperationKind::Verify;
+        self.leader.checked_parts().retain(|(set, _), _| self.state().backups().set(*set).is_some());
         for volume in &self.operation.volumes {
-            let set = self.set(volume)?;
-            let reachable = backups::maintainable(&self.state(), &set);
-            let mut intact = Vec::new();
-            for &location in &set.repositories {
-                if !reachable.contains(&location) {
-                    // Otherwise the set would count as verified although nothing was read.
-                    if reachable.is_empty() {
-                        self.pending().errors.push(self.failure(
-                            "verify",
-                            &set,
-                            location,
-                            &out_of_reach(location),
-                        ));
-                    }
-                    continue;
-                }
-                match self.check(&set, location, is_verify || !set.damaged.is_empty()).await {
-                    Ok(()) => intact.push(location),
-                    Err(status) => {
-                        self.pending().errors.push(self.failure("verify", &set, location, &status))
-                    }
-                }
-            }
-            if is_verify {
-                continue;
-            }
-            for (location, _) in &set.damaged {
-                if reachable.contains(location) && !intact.contains(location) {
-                    self.rebuild(&*self.set(volume)?, *location, &intact).await?;
-                }
-            }
-            for location in intact {
-                let set = self.set(volume)?;
-                let expired = backups::expired(&self.state(), &set, location, Clock::wall());
-                if let Err(status) = self.forget(&set, location, expired).await {
-                    self.pending().errors.push(self.failure(
-                        "prune the snapshots of",
-                        &set,
-                        location,
-                        &status,
-                    ));
-                }
+            let intact = self.check_all(volume).await?;
+            if self.operation.kind == OperationKind::Maintenance {
+                self.replace_damaged(volume).await?;
+                self.make_missing_copies(volume).await?;
+                self.prune(volume, intact).await?;
             }
         }
         Ok(())
     }
 
-    /// Replaces a holder's damaged repository, if one that was just read in full has all of its snapshots.
-    async fn rebuild(&self, set: &BackupSet, damaged: Location, intact: &[Location]) -> Result<(), Status> {
-        let mut held = set.snapshots.clone();
-        held.retain(|snapshot| snapshot.locations.contains(&damaged));
-        let from = intact.iter().copied().find(|from| held.iter().all(|it| it.locations.contains(from)));
-        let Some(from) = from.filter(|_| damaged != Location::Bucket) else { return Ok(()) };
-        self.clear(set, damaged).await?;
-        if held.is_empty() {
-            return Ok(());
+    /// Returns the repositories that pass their check. Maintenance skips those that are known to be damaged.
+    async fn check_all(&self, volume: &OperationVolume) -> Result<Vec<Location>, Status> {
+        let (set, is_verify) = (self.set(volume)?, self.operation.kind == OperationKind::Verify);
+        let reachable = backups::maintainable(&self.state(), &set);
+        let mut intact = Vec::new();
+        for &location in &set.repositories {
+            let result = match reachable.contains(&location) {
+                true if set.is_damaged(location) && !is_verify => continue,
+                true => self.check(&*self.set(volume)?, location, is_verify).await,
+                // Otherwise the set would count as verified although nothing was read.
+                false if reachable.is_empty() => Err(out_of_reach(location)),
+                false => continue,
+            };
+            match result {
+                Ok(()) => intact.push(location),
+                // The repository is replaced next. Until then, its damage is the volume's error.
+                Err(_) if !is_verify && self.set(volume)?.is_damaged(location) => {}
+                Err(status) => self.pending().errors.push(self.failure("verify", &set, location, &status)),
+            }
         }
-        self.replicate(self.leader.steps.me(), set, held, from, damaged).await
+        Ok(intact)
+    }
+
+    /// Removes expired snapshots, and the repositories that were replaced long enough ago.
+    async fn prune(&self, volume: &OperationVolume, intact: Vec<Location>) -> Result<(), Status> {
+        for location in intact {
+            let set = self.set(volume)?;
+            let expired = backups::expired(&self.state(), &set, location, Clock::wall());
+            if let Err(status) = self.forget(&set, location, expired).await {
+                self.pending().errors.push(self.failure("prune the snapshots of", &set, location, &status));
+            }
+        }
+        let set = self.set(volume)?;
+        for (location, generation) in backups::obsolete(&self.state(), &set, Clock::wall()) {
+            match self.delete(&set, location, generation).await {
+                Ok(()) => {
+                    self.record(&set, location, &|set| set.record_deleted(location, generation)).await?
+                }
+                Err(status) => self.pending().errors.push(self.failure(
+                    "delete the replaced repository of",
+                    &set,
+                    location,
+                    &status,
+                )),
+            }
+        }
+        Ok(())
     }
 
     /// Removes snapshots from each repository that has them.
@@ -105,15 +108,34 @@ impl Driver<'_> {
     }
 
     /// Compares a repository's snapshots with the recorded ones, checks its data, and records both results.
-    async fn check(&self, set: &BackupSet, location: Location, reads_all: bool) -> Result<(), Status> {
+    pub(super) async fn check(
+        &self,
+        set: &BackupSet,
+        location: Location,
+        reads_all: bool,
+    ) -> Result<(), Status> {
         self.show(format!("verifying {} {}", set.name, describe(&self.state(), location)));
-        let (part, parts) = if reads_all { (1, 1) } else { backups::check_part(Clock::wall()) };
-        let mut listed = self.act(set, location, Action::List(List {})).await;
+        let (repository, now) = (self.leader.repository(set, location)?, Clock::wall());
+        let (today, parts) = backups::check_part(now);
+        // Maintenance may run many times a day, and providers bill each download.
+        let has_read = self.leader.checked_parts().get(&(set.id, location)) == Some(&today);
+        let check = if reads_all {
+            Check { part: 1, parts: 1 }
+        } else {
+            Check { part: if has_read { 0 } else { today }, parts }
+        };
+        let mut listed = self.act(repository.clone(), Action::List(List {})).await;
         if listed.as_ref().is_ok_and(|snapshots| !snapshots.is_empty()) {
-            listed = self.act(set, location, Action::Check(Check { part, parts })).await.and(listed);
+            listed = self.act(repository, Action::Check(check)).await.and(listed);
         }
+        // An interrupted run may have removed these without recording it.
+        let expired = backups::expired(&self.state(), set, location, now);
+        let has_level = self.state().has_level(STORAGE_LEVEL);
         let update = |set: &mut BackupSet| match &listed {
             Ok(snapshots) => {
+                if has_level {
+                    set.record_destroyed(location, snapshots, &expired, now);
+                }
                 set.reconcile(location, snapshots);
                 if reads_all {
                     set.record_check(location, None);
@@ -126,10 +148,12 @@ impl Driver<'_> {
         };
         self.record(set, location, &update).await?;
         let listed = listed?;
-        match held_in(set, location).into_iter().find(|id| listed.iter().all(|snapshot| snapshot.id != *id)) {
+        self.leader.checked_parts().insert((set.id, location), today);
+        let has_vanished =
+            |id: &String| !expired.contains(id) && listed.iter().all(|snapshot| snapshot.id != *id);
+        match held_in(set, location).into_iter().find(has_vanished) {
             Some(id) => Err(Status::data_loss(format!(
-                "snapshot {id} has disappeared: take a new one with `shoal volume snapshot create {}`",
-                set.name
+                "snapshot {id} has disappeared: check that nothing else deletes files there, such as a lifecycle rule"
             ))),
             None => Ok(()),
         }
@@ -140,7 +164,8 @@ impl Driver<'_> {
             return Ok(());
         }
         self.show(format!("removing snapshots of {} {}", set.name, describe(&self.state(), location)));
-        let remaining = self.act(set, location, Action::Forget(Forget { snapshots: ids.clone() })).await?;
+        let forget = Action::Forget(Forget { snapshots: ids.clone() });
+        let remaining = self.act(self.leader.repository(set, location)?, forget).await?;
         self.record(set, location, &|set| set.reconcile(location, &remaining)).await?;
         if remaining.iter().any(|snapshot| ids.contains(&snapshot.id)) {
             return Err(Status::permission_denied("they are still there: check the permission to delete"));
@@ -148,27 +173,44 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Deletes a holder's repository, or all snapshots of the bucket's.
+    /// Deletes all generations at a location, including a successor that is incomplete.
     async fn clear(&self, set: &BackupSet, location: Location) -> Result<(), Status> {
-        match location {
-            Location::Node(holder) => self.leader.steps.delete_repository(holder, set.repository()).await?,
-            Location::Bucket => {
-                let listed = self.act(set, location, Action::List(List {})).await?;
-                let ids = listed.into_iter().map(|snapshot| snapshot.id).collect();
-                self.forget(set, location, ids).await?;
-            }
+        for generation in 0..=set.generation(location) + usize::from(set.is_damaged(location)) {
+            self.delete(set, location, generation).await?;
         }
         self.record(set, location, &|set| set.remove_repository(location)).await
     }
 
-    async fn act(
+    /// Deletes a holder's repository, or all snapshots of the bucket's.
+    async fn delete(&self, set: &BackupSet, location: Location, generation: usize) -> Result<(), Status> {
+        let path = set.repository_path(generation);
+        if let Location::Node(holder) = location {
+            return self.leader.steps.delete_repository(holder, path).await;
+        }
+        let repository = self.leader.repository_of(set, location, generation)?;
+        let listed = self.act(repository.clone(), Action::List(List {})).await?;
+        let snapshots = listed.into_iter().map(|snapshot| snapshot.id).collect();
+        match self.act(repository, Action::Forget(Forget { snapshots })).await {
+            // No retry can prune it.
+            Err(status) if status.code() == Code::DataLoss && generation != set.generation(location) => {
+                warn!(
+                    path,
+                    error = status.message(),
+                    "cannot prune a replaced repository; delete it from the bucket"
+                );
+                Ok(())
+            }
+            result => result.map(drop),
+        }
+    }
+
+    /// Runs a step on a repository, and returns the snapshots of its result.
+    pub(super) async fn act(
         &self,
-        set: &BackupSet,
-        location: Location,
+        repository: ResticRepository,
         action: Action,
     ) -> Result<Vec<ResticSnapshot>, Status> {
-        let step = repository_step(self.leader.repository(set, location)?, action);
-        Ok(self.step(self.leader.steps.me(), step).await?.snapshots)
+        Ok(self.step(self.leader.steps.me(), repository_step(repository, action)).await?.snapshots)
     }
 }
 

@@ -7,6 +7,7 @@ mod admission;
 pub mod bucket;
 mod checks;
 mod cleanup;
+mod copies;
 mod driver;
 mod grants;
 mod hooks;
@@ -32,7 +33,10 @@ use crate::{
 use driver::Progress;
 use manager_core::{
     backups::{BackupError, ErrorKind},
-    state::{Refusal, State, Transaction, records::backups::OperationId},
+    state::{
+        Refusal, State, Transaction,
+        records::backups::{Location, OperationId, SetId},
+    },
 };
 use proto::wire;
 use std::{
@@ -59,12 +63,14 @@ pub struct VolumeBackups {
     pub(crate) volumes: VolumeRefresh,
     progress: Arc<Mutex<BTreeMap<OperationId, Progress>>>,
     reads: Arc<Semaphore>,
+    /// The part of each repository that maintenance read last. It changes daily.
+    checked_parts: Arc<Mutex<BTreeMap<(SetId, Location), u32>>>,
 }
 
 impl VolumeBackups {
     pub(crate) fn new(volumes: VolumeRefresh, steps: Steps, clock: Clock) -> Self {
         let (store, reads) = (volumes.store.clone(), Arc::new(Semaphore::new(READS_MAX)));
-        Self { store, clock, steps, volumes, progress: Arc::default(), reads }
+        Self { store, clock, steps, volumes, progress: Arc::default(), reads, checked_parts: Arc::default() }
     }
 
     /// Adds the progress of an operation that this leader drives.
@@ -81,6 +87,10 @@ impl VolumeBackups {
 
     fn progress(&self) -> MutexGuard<'_, BTreeMap<OperationId, Progress>> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn checked_parts(&self) -> MutexGuard<'_, BTreeMap<(SetId, Location), u32>> {
+        self.checked_parts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Commits an idempotent decision, which is made again until its outcome is known.

@@ -11,8 +11,18 @@ use ring::hmac;
 use tonic::Status;
 
 impl VolumeBackups {
-    /// Returns what a step needs to open a repository.
+    /// Returns what a step needs to open the current repository at a location.
     pub(super) fn repository(&self, set: &BackupSet, location: Location) -> Result<ResticRepository, Status> {
+        self.repository_of(set, location, set.generation(location))
+    }
+
+    /// Like [`Self::repository`], for any generation.
+    pub(super) fn repository_of(
+        &self,
+        set: &BackupSet,
+        location: Location,
+        generation: usize,
+    ) -> Result<ResticRepository, Status> {
         let state = self.store.latest();
         let secret = state.cluster().map(|cluster| &cluster.backups.key).filter(|secret| !secret.is_empty());
         let secret = secret.ok_or_else(|| Status::internal("the cluster has no backup key"))?;
@@ -26,7 +36,7 @@ impl VolumeBackups {
             }
         };
         let password = password(&BackupKey::of_secret(secret), set.id);
-        Ok(ResticRepository { path: set.repository(), password, location: Some(location) })
+        Ok(ResticRepository { path: set.repository_path(generation), password, location: Some(location) })
     }
 }
 

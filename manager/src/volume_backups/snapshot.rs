@@ -54,6 +54,12 @@ impl Driver<'_> {
         self.leader.commit(&|state| Ok(ensure_key(state, self.leader.clock))).await?;
         let probed = self.probe_source().await?;
         checks::restic(&hostname(&self.state(), source), &probed)?;
+        // The schedule leaves this to maintenance, which backs off.
+        if phase == Phase::Queued && !self.operation.is_scheduled {
+            for volume in &self.operation.volumes {
+                Box::pin(self.replace_damaged(volume)).await?;
+            }
+        }
 
         let captured = if phase < Phase::Storing { self.capture(mode).await } else { Ok(0) };
         let created_at = if phase < Phase::Storing { Clock::wall() } else { self.operation.phase_since };
@@ -121,6 +127,12 @@ impl Driver<'_> {
     /// Stores a snapshot in the first destination that works.
     async fn store(&self, set: &BackupSet, snapshot: Snapshot, probed: &VolumeStepResult) -> Option<Stored> {
         let mut remaining = backups::destinations(&self.state(), set);
+        // A snapshot could reuse a damaged pack there.
+        for location in remaining.extract_if(.., |location| set.is_damaged(*location)) {
+            let status =
+                Status::data_loss("its repository is damaged, and gets the snapshot once it is replaced");
+            self.pending().errors.push(self.failure("back up", set, location, &status));
+        }
         if let Some(known) = set.snapshot(&snapshot.id)
             && let Some(&location) = known.locations.first()
         {
@@ -128,13 +140,13 @@ impl Driver<'_> {
             return Some(Stored { snapshot: known.clone(), location, remaining });
         }
         let mut candidates = remaining.clone();
-        // A snapshot may reuse a damaged pack, and could then not be copied to the others.
-        candidates.sort_by_key(|location| set.is_damaged(*location));
-        if candidates.contains(&Location::Bucket) && !is_manager(&self.state(), self.operation.source) {
+        if candidates.is_empty()
+            || candidates.contains(&Location::Bucket) && !is_manager(&self.state(), self.operation.source)
+        {
             // A worker has no credentials. If all holders fail, the bucket is reached through its own repository.
             let own = Location::Node(self.operation.source);
             candidates.retain(|location| ![Location::Bucket, own].contains(location));
-            candidates.push(own);
+            candidates.extend(Some(own).filter(|&own| !set.is_damaged(own)));
         }
         for location in candidates {
             remaining.retain(|other| *other != location);

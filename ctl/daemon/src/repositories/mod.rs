@@ -162,7 +162,10 @@ impl Repositories {
             Some(from) => Some(self.open(from, RepositoryAccess::Read, &mut relays).await?),
             None => None,
         };
-        if repository.bucket.is_some() && from.as_ref().is_some_and(|from| from.bucket.is_some()) {
+        // restic has one set of credentials.
+        if repository.bucket.is_some()
+            && from.as_ref().is_some_and(|from| from.bucket.is_some() && from.bucket != repository.bucket)
+        {
             return Err(Status::invalid_argument("cannot copy from one bucket to another"));
         }
         let restic = Restic { binary, repository, from, events: events.cloned() };

@@ -100,7 +100,9 @@ pub(crate) fn check(
                 &format!("shoal volume snapshot ls {}", quote_if_needed(&volume.name)),
             ),
         };
-        problems.push(problem.caused_by(lost.of_backup(volume)));
+        // The leader makes a missing copy by itself. If that fails or takes too long, the volume has an error or is late.
+        let is_copying = harm == Harm::Risk && volume.error.is_empty() && !volume.is_late;
+        problems.push(problem.caused_by(lost.of_backup(volume)).alerts_if(!is_copying));
     }
     for VolumeBackupStatus { name, hostname, stack, .. } in &listed.left_behind {
         let copy = format!("--node {} {}", quote_if_needed(hostname), quote_if_needed(name));
@@ -209,6 +211,7 @@ pub fn backup_problem(
                 (!volume.is_unreachable).then_some(command),
             )
         }
+        _ if !volume.missing_copy.is_empty() => (volume.missing_copy.clone(), None),
         _ => return None,
     };
     Some(BackupProblem { reason, command })

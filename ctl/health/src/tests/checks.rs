@@ -273,6 +273,21 @@ Backups       ok       1 of 2 volumes backed up; 1 volume and 2 host paths unpro
 }
 
 #[test]
+fn a_missing_copy_is_a_problem_without_an_alert_and_a_loss_is_an_alert_without_a_problem() {
+    let of = |volume| Status::of(&Observed { backups: backups_of(vec![volume]), ..healthy() }, NOW_MS);
+    let copying =
+        of(VolumeBackupStatus { missing_copy: "snapshot 1 is not in the bucket yet".into(), ..database() });
+    assert!(!copying.healthy && copying.alerts().is_empty(), "{copying}");
+    let notice = Some(proto::wire::VolumeNotice { at: NOW_MS, message: "it shrank".into() });
+    let shrunk = of(VolumeBackupStatus { notice, ..database() });
+    assert!(shrunk.healthy && shrunk.alerts().len() == 1);
+    assert!(
+        shrunk.to_string().contains("NOTICE    db: it shrank; see 'shoal volume snapshot ls db'"),
+        "{shrunk}"
+    );
+}
+
+#[test]
 fn a_backup_problem_has_the_age_of_the_last_snapshot_and_the_next_step() {
     let late = || VolumeBackupStatus { is_late: true, ..database() };
     let down = || VolumeBackupStatus { is_unreachable: true, ..late() };

@@ -85,7 +85,10 @@ fn fingerprint(state: &State) -> u64 {
     state.catalog().blobs.keys().for_each(|digest| digest.hash(&mut hasher));
     state.volumes().for_each(|copy| (&copy.name, copy.node, copy.status as u8).hash(&mut hasher));
     let backups = state.backups();
-    backups.sets.values().for_each(|set| (set.id, set.node, &set.labels).hash(&mut hasher));
+    backups
+        .sets
+        .values()
+        .for_each(|set| (set.id, set.node, &set.labels, set.replacements.len()).hash(&mut hasher));
     backups.policies.values().for_each(|stored| stored.since.hash(&mut hasher));
     backups.default_policy.as_ref().map(|stored| stored.since).hash(&mut hasher);
     hasher.finish()

@@ -14,6 +14,8 @@
 //! | `schedule` | which snapshots and maintenance are due |
 //! | `concurrency` | how many operations run at once |
 //! | `repositories` | choosing holders and sources, and recording their contents |
+//! | `copies` | which snapshots lack a copy |
+//! | `damage` | replacing damaged repositories |
 //! | `retention` | which snapshots expire |
 //! | `phases` | transitions, cancellation and failure |
 //! | `holds` | stopping the tasks of an operation's volumes |
@@ -24,6 +26,8 @@
 
 pub mod cluster_copy;
 mod concurrency;
+mod copies;
+mod damage;
 mod error;
 mod holds;
 mod mounts;
@@ -43,6 +47,8 @@ mod switch;
 mod tests;
 
 pub use concurrency::has_capacity;
+pub use copies::{MissingCopy, missing_copies, only_copies};
+pub use damage::{obsolete, replaceable};
 pub use error::{BackupError, ErrorKind};
 pub(crate) use holds::decide;
 pub use holds::has_stopped;

@@ -10,7 +10,7 @@ use crate::state::{
     derived::tasks::is_lost,
     records::backups::{BackupChange, Operation, OperationId, OperationKind, Phase, Retirement},
 };
-use proto::model::{BackupMode, Timestamp};
+use proto::model::{BackupMode, Timestamp, cluster::STORAGE_LEVEL};
 
 /// Errors quote the output of commands, and are replicated.
 const ERROR_CHARS_MAX: usize = 2000;
@@ -208,6 +208,9 @@ fn record_outcome(
             }
             OperationKind::Verify | OperationKind::Maintenance => {
                 set.maintenance_error = error.cloned();
+                let is_counted = error.is_some() && state.has_level(STORAGE_LEVEL);
+                set.maintenance_failures =
+                    if is_counted { set.maintenance_failures.saturating_add(1) } else { 0 };
                 if error.is_none() && set.damaged.is_empty() {
                     set.verified_at = Some(now);
                 }

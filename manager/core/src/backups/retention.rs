@@ -8,38 +8,65 @@ use crate::state::{
     State,
     records::backups::{BackupSet, Location, Snapshot},
 };
-use proto::model::{BackupMode, Timestamp};
+use proto::model::{BackupMode, BackupPolicy, Timestamp};
 use std::{collections::BTreeSet, time::Duration};
 
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
 pub(super) const DAY: Duration = HOUR.saturating_mul(24);
 const ALWAYS_KEPT: usize = 3;
 
-/// Returns the IDs of the snapshots to remove from one repository. Nothing expires without a schedule, in a damaged repository,
-/// or under a `keep` below the schedule's interval, which is a mistyped unit.
+/// Returns the IDs of the snapshots to remove from one repository. Nothing expires in a damaged one.
 pub fn expired(state: &State, set: &BackupSet, location: Location, now: Timestamp) -> Vec<String> {
-    let policy =
-        policy_of(state, &set.name, set.node).filter(|it| it.cron.is_some() && !set.is_damaged(location));
-    let Some(policy) = policy else { return Vec::new() };
-    // A snapshot from the future is kept, but displaces no other.
-    let past = || set.snapshots.iter().filter(|it| it.created_at <= now);
+    let Some(policy) = schedule_of(state, set).filter(|_| !set.is_damaged(location)) else {
+        return Vec::new();
+    };
     // A destination keeps its own newest, however far it lags. A former one may rely on the others.
     let is_destination = destinations(state, set).contains(&location);
     let counts = |&it: &Location| {
         it == location || (!is_destination && !set.is_damaged(it) && is_reachable(state, it))
     };
-    let good = || past().filter(|it| it.locations.iter().any(counts));
+    let is_held = |it: &Snapshot| it.locations.contains(&location);
+    expired_among(state, set, policy, now, &is_held, &|it| it.locations.iter().any(counts))
+}
+
+/// Returns the snapshots with a good copy that no repository would expire, newest first.
+pub(super) fn retained<'a>(state: &State, set: &'a BackupSet, now: Timestamp) -> Vec<&'a Snapshot> {
+    let is_good = |it: &Snapshot| set.is_good(it);
+    let expired =
+        schedule_of(state, set).map(|policy| expired_among(state, set, policy, now, &is_good, &is_good));
+    let expired = expired.unwrap_or_default();
+    set.snapshots.iter().filter(|it| is_good(it) && !expired.contains(&it.id)).collect()
+}
+
+/// Returns a set's policy, if it has a schedule. Nothing expires without one.
+fn schedule_of<'a>(state: &'a State, set: &BackupSet) -> Option<&'a BackupPolicy> {
+    policy_of(state, &set.name, set.node).filter(|it| it.cron.is_some())
+}
+
+/// Applies a policy to the snapshots that are held. Those that count are candidates for the newest three.
+fn expired_among(
+    state: &State,
+    set: &BackupSet,
+    policy: &BackupPolicy,
+    now: Timestamp,
+    is_held: &dyn Fn(&Snapshot) -> bool,
+    counts: &dyn Fn(&Snapshot) -> bool,
+) -> Vec<String> {
+    // A snapshot from the future is kept, but displaces no other.
+    let past = || set.snapshots.iter().filter(|it| it.created_at <= now);
+    let good = || past().filter(|it| counts(it));
     let newest = good().take(ALWAYS_KEPT).chain(good().find(|it| it.mode != BackupMode::Dump));
     let mut protected: BTreeSet<&str> = newest.map(|it| it.id.as_str()).collect();
     protected.extend(state.backups().active().flat_map(|it| &it.volumes).map(|it| it.snapshot.as_str()));
     let (mut periods, mut ids) = (BTreeSet::new(), Vec::new());
-    for snapshot in past().filter(|it| it.locations.contains(&location)) {
+    for snapshot in past().filter(|it| is_held(it)) {
         let is_retained = (periods.insert(period(snapshot, now)) || snapshot.is_pinned)
             && now.since(snapshot.created_at) <= policy.keep;
         if !is_retained && !protected.contains(snapshot.id.as_str()) {
             ids.push(snapshot.id.clone());
         }
     }
+    // A `keep` below the schedule's interval has a mistyped unit.
     if !ids.is_empty() && policy.check_keep().is_err() {
         ids.clear();
     }

@@ -2,10 +2,10 @@
 
 use super::{
     concurrency::{NEVER, admits_maintenance, snapshot_start},
-    expired, maintainable,
+    expired, maintainable, missing_copies,
     mounts::mounters,
     plan::{Planner, captured_with},
-    policy_of,
+    policy_of, replaceable,
     retention::{DAY, HOUR},
     select::check_node,
 };
@@ -22,8 +22,10 @@ use crate::{
 use proto::model::{BackupMode, BackupPolicy, IdSource, Timestamp};
 use std::time::Duration;
 
-/// The delay before a failed snapshot is retried. It doubles with each failure, up to the next scheduled time.
+/// The delay before a failed snapshot or maintenance is retried. It doubles with each failure, up to the next scheduled time.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
+/// The time between two runs of maintenance that succeed but leave copies to make.
+const REPAIR_DELAY: Duration = Duration::from_secs(2);
 /// How many expired snapshots a repository collects before maintenance runs early.
 const EXPIRED_MAX: usize = 48;
 /// Daily maintenance reads all data in this many days.
@@ -112,8 +114,11 @@ fn snapshot_due(
     let Some(last) = set.and_then(|set| set.attempted_at).filter(|&at| at <= now + RETRY_DELAY) else {
         return Some(Timestamp::default());
     };
+    let needs_new =
+        |set: &BackupSet| set.snapshots.is_empty() || set.destroyed.is_some_and(|(at, _)| at > last);
+    let retries = set.and_then(|set| set.failures.checked_sub(1).or(needs_new(set).then_some(0)));
     // Retrying in mode `stop` would interrupt the service outside its schedule.
-    let retries = set.and_then(|set| set.failures.checked_sub(1)).filter(|_| policy.mode != BackupMode::Stop);
+    let retries = retries.filter(|_| policy.mode != BackupMode::Stop);
     let retry = retries.map(|retries| last + proto::backoff::delay(RETRY_DELAY, Duration::MAX, retries));
     policy.next(last).into_iter().chain(retry).min()
 }
@@ -121,8 +126,17 @@ fn snapshot_due(
 fn maintenance_due(state: &State, set: &BackupSet, now: Timestamp) -> Option<Timestamp> {
     let most_expired =
         maintainable(state, set).into_iter().map(|it| expired(state, set, it, now).len()).max()?;
+    let lacks_copies = || !missing_copies(state, set, now).is_empty();
+    let has_new_bucket = set.maintained_at < Some(state.backups().target_since);
     let interval = match most_expired {
-        _ if set.maintenance_error.is_some() => HOUR,
+        // A cluster below feature level 14 counts no failures.
+        _ if set.maintenance_error.is_some() && !has_new_bucket => {
+            set.maintenance_failures.checked_sub(1).map_or(HOUR, |retries| {
+                let max = if set.damaged.is_empty() && lacks_copies() { HOUR } else { DAY };
+                proto::backoff::delay(RETRY_DELAY, max, retries)
+            })
+        }
+        _ if lacks_copies() || !replaceable(state, set).is_empty() => REPAIR_DELAY,
         0 => DAY,
         EXPIRED_MAX.. => RETRY_DELAY,
         _ => policy_of(state, &set.name, set.node)

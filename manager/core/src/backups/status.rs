@@ -1,10 +1,12 @@
 //! The listing of volumes with their backups, and which of those are late.
 
 use super::{
+    copies::missing_copy,
     destinations,
     mounts::{keeps_data, mounters, service_names},
     policy::stored_policy,
     repositories::describe_location,
+    retention::DAY,
     select::{check_node, is_ready, may_see, owns},
 };
 use crate::{
@@ -115,6 +117,11 @@ fn of_copy(
         services: service_names(&slots),
         policy: policy.map(|it| (&it.policy).into()),
         is_late: policy.is_some_and(|policy| is_late(state, copy, set, policy, now)),
+        missing_copy: set
+            .filter(|_| is_scheduled && !state.backups().is_standby)
+            .and_then(|set| missing_copy(state, set))
+            .unwrap_or_default(),
+        notice: set.and_then(|set| notice(set, now)),
         is_unprotected: policy.is_none() && keeps_data(&slots, &copy.name),
         is_unreachable: !is_ready(state, copy.node),
         is_removed: false,
@@ -137,7 +144,8 @@ fn of_set(state: &State, set: &BackupSet, all: bool, is_scheduled: bool) -> wire
         node_id: set.node.to_string(),
         hostname: set.hostname.clone(),
         stack: stack_name(&set.owner),
-        repository: if set.repositories.is_empty() { String::new() } else { set.repository() },
+        // The bucket sorts last, and is the one that users open with restic.
+        repository: set.repositories.last().map(|&it| set.repository(it)).unwrap_or_default(),
         snapshots: shown.map(|it| of_snapshot(state, it)).collect(),
         is_removed: true,
         error: Vec::from_iter(errors.into_iter().flatten()).join("; "),
@@ -150,6 +158,15 @@ fn of_set(state: &State, set: &BackupSet, all: bool, is_scheduled: bool) -> wire
             .find(|&size| size > 0),
         ..Default::default()
     }
+}
+
+/// Returns the latest loss within a day.
+fn notice(set: &BackupSet, now: Timestamp) -> Option<wire::VolumeNotice> {
+    let destroyed = set.destroyed.map(|(at, count)| {
+        (at, format!("{count} of its snapshots had no intact copy, and cannot be restored"))
+    });
+    let (at, message) = destroyed.filter(|(at, _)| now.since(*at) < DAY)?;
+    Some(wire::VolumeNotice { at: at.0, message })
 }
 
 fn of_snapshot(state: &State, snapshot: &Snapshot) -> wire::VolumeSnapshot {

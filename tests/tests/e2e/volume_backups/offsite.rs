@@ -14,7 +14,7 @@ use crate::{
 };
 use anyhow::{Context, Result, ensure};
 use std::fs;
-use tests::cluster::TestCluster;
+use tests::cluster::{SOON, TestCluster};
 
 #[test]
 fn either_copy_replaces_the_other_and_users_reach_only_their_own() -> Result<()> {
@@ -27,13 +27,15 @@ fn either_copy_replaces_the_other_and_users_reach_only_their_own() -> Result<()>
     app.sh("busybox head -c 100000 /dev/urandom >random")?;
 
     failed(bucket.run(&cluster, "target set", WRITER, "mistyped")?, "access denied")?;
+    let good = app.snapshot()?;
     succeeded(&cluster, bucket.run(&cluster, "target set", WRITER, SECRET)?)?;
-    // The snapshot below shows that the rejected credentials were not stored.
+    // The copy below shows that the rejected credentials were not stored.
     failed(bucket.run(&cluster, "target set", READER, SECRET)?, "access denied")?;
     let shown = printed(&cluster, "swarm backup target show")?;
     ensure!(shown.contains(&bucket.url) && !shown.contains(SECRET), "{shown}");
-    let good = app.snapshot()?;
-    ensure!(newest(&cluster, "app_data", "Copies")? == "m1, bucket");
+    cluster.wait_until("the earlier snapshot follows the new bucket", 3 * SOON, || {
+        Ok(newest(&cluster, "app_data", "Copies")? == "m1, bucket")
+    })?;
 
     check_access(&cluster, &good)?;
     restore_despite_a_damaged_pack(&app)?;
@@ -83,7 +85,7 @@ fn check_access(cluster: &TestCluster, snapshot: &str) -> Result<()> {
     Ok(())
 }
 
-/// Damages the copy on m1, restores from the bucket, and undoes the damage.
+/// Damages the copy on m1, restores from the bucket, and waits until m1 has an intact copy again.
 fn restore_despite_a_damaged_pack(app: &App<'_>) -> Result<()> {
     let mut packs = Vec::new();
     for directory in fs::read_dir(app.repository("m1")?.join("data"))? {
@@ -93,10 +95,10 @@ fn restore_despite_a_damaged_pack(app: &App<'_>) -> Result<()> {
         }
     }
     let (_, path) = packs.into_iter().max().context("the repository has no pack")?;
-    let intact = fs::read(&path)?;
-    let mut damaged = intact.clone();
-    damaged[intact.len() / 2] ^= 1;
-    fs::write(&path, damaged)?;
+    let mut bytes = fs::read(&path)?;
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    fs::write(&path, bytes)?;
 
     let checksum = app.sh("busybox sha256sum random")?;
     app.write("second")?;
@@ -104,6 +106,9 @@ fn restore_despite_a_damaged_pack(app: &App<'_>) -> Result<()> {
     ensure!(output.contains("used another copy"), "{output}");
     app.await_note("w1", "first")?;
     ensure!(app.sh("busybox sha256sum random")? == checksum);
-    rejected(app.cluster, "volume snapshot verify app_data", "the repository is damaged")?;
-    Ok(fs::write(path, intact)?)
+    app.cluster.wait_until("the repository on m1 is replaced", 3 * SOON, || {
+        Ok(!String::from_utf8(app.cluster.run("m1", &["status"])?.stdout)?.contains("is damaged"))
+    })?;
+    ensure!(newest(app.cluster, "app_data", "Copies")? == "m1, bucket");
+    shoal(app.cluster, "volume snapshot verify app_data").map(drop)
 }

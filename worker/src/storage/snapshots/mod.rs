@@ -57,7 +57,7 @@ pub struct Restic {
     pub binary: ResticBinary,
     /// The repository.
     pub repository: ResticEndpoint,
-    /// The source of [`Self::copy`]. At most one of the two is in a bucket.
+    /// The source of [`Self::copy`]. The two are not in different buckets.
     pub from: Option<ResticEndpoint>,
     /// Receives progress, and the data of [`Self::dump`].
     pub events: Option<mpsc::Sender<Result<VolumeStepEvent, Status>>>,
@@ -224,11 +224,12 @@ impl Restic {
         Ok(remaining)
     }
 
-    /// Checks the structure, and reads part `part` (from 1) of `parts` of the data. No writer may be running.
+    /// Checks the structure, and reads part `part` (from 1) of `parts` of the data, or none with 0. No writer may be running.
     pub async fn check(&self, part: u32, parts: u32) -> Result<(), ResticError> {
-        let subset = format!("--read-data-subset={part}/{parts}");
         // Without a lock, it also works on a full disk and on a read-only bucket.
-        self.execute(&Invocation::new(&["check", "--no-lock", "--quiet", &subset])).await.map(drop)
+        let mut invocation = Invocation::new(&["check", "--no-lock", "--quiet"]);
+        invocation.args.extend((part > 0).then(|| format!("--read-data-subset={part}/{parts}")));
+        self.execute(&invocation).await.map(drop)
     }
 
     /// Sends a dump, or a tar archive with the directory `_data`, as `data` events.

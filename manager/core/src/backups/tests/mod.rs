@@ -1,6 +1,7 @@
 //! Backups, restores and moves on a cluster of four nodes, where the stack `shop` has a database on the first.
 
 mod concurrency;
+mod copies;
 mod faults;
 mod host_directories;
 mod operations;
@@ -130,6 +131,10 @@ impl Cluster {
 
     fn set(&self) -> BackupSet {
         self.harness.state.backups().sets_named(DATA).next().unwrap().clone()
+    }
+
+    fn edit_set(&mut self, edit: impl FnOnce(&mut BackupSet)) {
+        self.harness.apply(&update_set(&self.harness.state, self.set().id, edit));
     }
 
     fn status(&self) -> wire::VolumeBackupStatus {

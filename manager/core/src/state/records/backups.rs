@@ -416,9 +416,20 @@ impl BackupSet {
         }
     }
 
-    /// Returns the path of its repositories.
-    pub fn repository(&self) -> String {
-        format!("volumes/{}-{}", storage_name(&self.name), self.id)
+    /// Returns how often the repository at a location was replaced.
+    pub fn generation(&self, location: Location) -> usize {
+        self.replacements.iter().filter(|it| it.location == location).count()
+    }
+
+    /// Returns the path of the current repository at a location.
+    pub fn repository(&self, location: Location) -> String {
+        self.repository_path(self.generation(location))
+    }
+
+    /// Returns the path of a generation of its repositories. It ends with the ID, from which users derive the password.
+    pub fn repository_path(&self, generation: usize) -> String {
+        let suffix = if generation == 0 { String::new() } else { format!(".{generation}") };
+        format!("volumes/{}{suffix}-{}", storage_name(&self.name), self.id)
     }
 
     /// Returns a snapshot by its full ID.

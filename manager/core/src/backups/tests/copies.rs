@@ -1,0 +1,125 @@
+//! Missing copies, damaged repositories, and the schedule of their repair.
+
+use super::*;
+use crate::{
+    backups::{
+        copies::HOLDER_GRACE,
+        damage::REPLACED_KEPT,
+        recovery::tests::target,
+        retention::{DAY, HOUR},
+    },
+    state::records::backups::Location,
+};
+use proto::model::{Availability, Timestamp};
+
+impl Cluster {
+    fn missing(&self) -> Vec<Location> {
+        missing_copies(&self.harness.state, &self.set(), self.harness.now)
+            .iter()
+            .map(|copy| copy.to)
+            .collect()
+    }
+
+    fn holders(&self) -> Vec<NodeId> {
+        let (state, set) = (&self.harness.state, self.set());
+        let holders = destinations(state, &set).into_iter();
+        holders.filter_map(|it| if let Location::Node(node) = it { Some(node) } else { None }).collect()
+    }
+
+    /// Runs the maintenance that must be due soon, and lets it make all copies.
+    fn maintain(&mut self) {
+        self.harness.now = self.harness.now + Duration::from_secs(2);
+        let (started, known) = (self.start_due().unwrap(), self.set());
+        assert_eq!(self.operation(started).kind.name(), "maintenance");
+        let missing = missing_copies(&self.harness.state, &known, self.harness.now);
+        self.edit_set(|set| missing.iter().for_each(|copy| set.add_snapshot(copy.snapshot.clone(), copy.to)));
+        self.finish(started, None);
+    }
+
+    fn set_bucket(&mut self) {
+        let change = BackupChange::SetTarget { target: Some(target()), at: self.harness.now };
+        self.harness.apply(&transaction(vec![change]));
+    }
+}
+
+#[test]
+fn a_new_bucket_gets_the_retained_snapshots_and_is_a_problem_until_then() {
+    let mut cluster = Cluster::with(db());
+    cluster.set_policy(DATA, "@daily");
+    for _ in 0..5 {
+        cluster.take_snapshot();
+    }
+    cluster.edit_set(|set| set.snapshots[4].is_pinned = false);
+    assert_eq!((cluster.missing(), cluster.status().missing_copy), (vec![], String::new()));
+    cluster.set_bucket();
+    assert_eq!(cluster.missing(), [Location::Bucket; 4]);
+    assert!(cluster.status().missing_copy.ends_with("is not in the bucket yet"));
+    cluster.maintain();
+    assert_eq!((cluster.missing(), cluster.status().missing_copy), (vec![], String::new()));
+}
+
+#[test]
+fn the_oldest_snapshot_outlives_the_replacement_of_every_holder() {
+    let mut cluster = Cluster::with(db());
+    cluster.set_policy(DATA, "@yearly,copies=1");
+    cluster.take_snapshot();
+    for number in 5..10 {
+        let old = cluster.holders()[0];
+        let only = |cluster: &Cluster| only_copies(&cluster.harness.state, old, cluster.harness.now);
+        cluster.harness.add(node(number));
+        assert!(!only(&cluster)[0].is_copying);
+        cluster.harness.edit_node(old, |node| node.spec.availability = Availability::Drain);
+        assert!(only(&cluster)[0].is_copying);
+        cluster.maintain();
+        assert_eq!(only(&cluster), []);
+        cluster.harness.remove_node(old);
+        assert_eq!((cluster.set().snapshots.len(), cluster.missing()), (1, vec![]));
+    }
+}
+
+#[test]
+fn a_holder_that_reboots_is_not_replaced_but_one_that_stays_down_is() {
+    let mut cluster = Cluster::with(db());
+    cluster.take_snapshot();
+    cluster.lose(cluster.holders()[0]);
+    assert_eq!(cluster.missing(), []);
+    cluster.harness.now = cluster.harness.now + HOLDER_GRACE;
+    assert_eq!(cluster.missing().len(), 1);
+}
+
+#[test]
+fn the_replacement_of_a_damaged_repository_backs_off_and_reports_what_was_lost() {
+    let mut cluster = Cluster::with(db());
+    cluster.set_policy(DATA, "@yearly,copies=1");
+    cluster.take_snapshot();
+    cluster.take_snapshot();
+    let location = Location::Node(cluster.holders()[0]);
+    cluster.edit_set(|set| set.record_check(location, Some("bad pack".into())));
+    let mut delays = Vec::new();
+    for _ in 0..13 {
+        let before = cluster.harness.now;
+        let Due::At(at) = next_due(&cluster.harness.state, before, &mut cluster.ids) else {
+            panic!("nothing waits")
+        };
+        cluster.harness.now = at;
+        let started = cluster.start_due().unwrap();
+        cluster.finish(started, Some("disk full"));
+        delays.push(at.since(before));
+    }
+    assert_eq!(
+        [delays[0], delays[1], delays[2], delays[12]],
+        [Duration::from_secs(2), MINUTE, MINUTE * 2, DAY]
+    );
+
+    let (old, now) = (cluster.set(), cluster.harness.now);
+    let saved = [wire::ResticSnapshot { id: old.snapshots[1].id.clone(), ..Default::default() }];
+    (0..2).for_each(|_| cluster.edit_set(|set| set.replace_repository(location, 0, &saved, now)));
+    let set = cluster.set();
+    assert_eq!((set.snapshots.as_slice(), set.damaged.len()), (&old.snapshots[1..], 0));
+    assert_eq!(set.repository(location), old.repository(location).replace('-', ".1-"));
+    assert!(cluster.status().notice.unwrap().message.starts_with("1 of its snapshots had no intact copy"));
+    let obsolete = |at: Timestamp| obsolete(&cluster.harness.state, &set, at);
+    assert_eq!([obsolete(now + HOUR), obsolete(now + REPLACED_KEPT)], [vec![], vec![(location, 0)]]);
+    let started = cluster.start_due().unwrap();
+    assert_eq!(cluster.operation(started).kind.name(), "snapshot");
+}
