@@ -151,7 +151,7 @@ pub struct NamesArgs {
 /// Options of `node rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Remove nodes even if they are not down; resources held by their tasks are released for reuse
+    /// Remove nodes even if they are not down or have the only copy of snapshots; resources held by their tasks are released for reuse
     #[arg(short, long)]
     pub force: bool,
     /// Node names or IDs

@@ -1,8 +1,8 @@
 //! Warns about the data that stays on a node when it is drained or removed.
 
 use super::own_name;
-use crate::{client::Client, error::CliError};
-use proto::wire::{ListNodeDataRequest, NodeData};
+use crate::{builds::counted, client::Client, error::CliError};
+use proto::wire::{ListNodeDataRequest, ListNodeDataResponse, NodeData, NodeSnapshots};
 use tonic::Code;
 
 /// What happens to a node.
@@ -18,13 +18,30 @@ pub enum Departure {
 pub async fn warning(client: &Client, node: &str, departure: Departure) -> Result<Option<String>, CliError> {
     let request = ListNodeDataRequest { node: own_name::resolve(client, node).await? };
     match client.inventory().list_node_data(request).await {
-        Ok(response) => Ok(describe(node, &response.into_inner().data, departure)),
+        Ok(response) => {
+            let ListNodeDataResponse { data, snapshots } = response.into_inner();
+            // A drain copies the snapshots first.
+            let abandoned =
+                describe_snapshots(node, &snapshots).filter(|_| matches!(departure, Departure::Removal));
+            Ok(describe(node, &data, departure)
+                .into_iter()
+                .chain(abandoned)
+                .reduce(|one, other| format!("{one}\n{other}")))
+        }
         Err(status) if matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded) => {
             Err(CliError::cluster(status))
         }
         // An older leader lacks the RPC, and the change itself reports an unknown node or a missing permission.
         Err(_) => Ok(None),
     }
+}
+
+/// Names the snapshots that only one node holds.
+pub fn describe_snapshots(node: &str, snapshots: &[NodeSnapshots]) -> Option<String> {
+    let counts =
+        snapshots.iter().map(|it| format!("{} of {}", counted(it.count as usize, "snapshot"), it.volume));
+    (!snapshots.is_empty())
+        .then(|| format!("node {node} has the only copy of {}", Vec::from_iter(counts).join(", ")))
 }
 
 /// Whether a service needs the data, and `--move-volumes` moves it.

@@ -10,13 +10,17 @@ use crate::{
 };
 use proto::wire::{GetNodeRequest, ListNodeDataRequest, ListTasksRequest, NodeState, Task};
 use std::time::{Duration, Instant};
+use tonic::Code;
 
 /// How often it is looked what is left on a node.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 /// After how long without a change it is told what the tasks that are left wait for.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
-/// Drains nodes, and waits until no task is left on them.
+/// Each poll makes the leader query the node.
+const SNAPSHOT_POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Drains nodes, and waits until their tasks and snapshots are elsewhere.
 pub async fn run(session: &Session, args: DrainArgs) -> Result<(), CliError> {
     // It takes a deadline back that was given before.
     let change = UpdateArgs {
@@ -97,8 +101,40 @@ async fn move_volumes(
     Ok(())
 }
 
-/// Waits until a node is empty, and tells how far it is. Of one that is down nobody hears that its tasks have ended.
+/// Waits until a node can be removed.
 async fn wait(session: &Session, client: &Client, node: &str) -> Result<(), CliError> {
+    wait_for_tasks(session, client, node).await?;
+    wait_for_snapshots(session, client.clone(), node).await
+}
+
+/// Waits while the leader copies the snapshots that only a node holds, and warns about those that remain.
+async fn wait_for_snapshots(session: &Session, mut client: Client, node: &str) -> Result<(), CliError> {
+    let request = ListNodeDataRequest { node: own_name::resolve(&client, node).await? };
+    let mut is_announced = false;
+    loop {
+        let snapshots = retry::until_over(session, &mut client, async |client: &Client| {
+            match client.inventory().list_node_data(request.clone()).await {
+                Err(status) if status.code() == Code::Unimplemented => Ok(Some(Vec::new())),
+                listed => Ok(Some(listed?.into_inner().snapshots)),
+            }
+        })
+        .await?;
+        let Some(remaining) = data::describe_snapshots(node, &snapshots) else { return Ok(()) };
+        if !snapshots.iter().any(|it| it.is_copying) {
+            session.printer.warning(&format!(
+                "{remaining}: before you remove it, add a node or a bucket, and check 'shoal status'"
+            ));
+            return Ok(());
+        }
+        if !std::mem::replace(&mut is_announced, true) {
+            session.printer.note(&format!("Copying the snapshots that only node {node} has"));
+        }
+        tokio::time::sleep(SNAPSHOT_POLL_INTERVAL).await;
+    }
+}
+
+/// Waits until a node has no task, and shows the progress. A node that is down cannot report that its tasks have stopped.
+async fn wait_for_tasks(session: &Session, client: &Client, node: &str) -> Result<(), CliError> {
     let name = own_name::resolve(client, node).await?;
     let (mut before, mut changed, mut is_explained) = (0, Instant::now(), false);
     loop {

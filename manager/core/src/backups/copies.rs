@@ -62,7 +62,7 @@ pub(super) fn missing_copy(state: &State, set: &BackupSet) -> Option<String> {
     let running = state.backups().active().filter(|it| !it.kind.switches()).flat_map(|it| &it.volumes);
     let running = Vec::from_iter(running.filter(|it| it.set == Some(set.id)).map(|it| &it.snapshot));
     let Some(newest) = set.snapshots.iter().find(|it| !running.contains(&&it.id)) else {
-        return running.is_empty().then(|| "it has no snapshot any more".to_owned());
+        return running.is_empty().then(|| "it has no snapshot".to_owned());
     };
     let location = *lacking(set, newest, &wanted(state, set), &|_| true).first()?;
     Some(format!("snapshot {} is not in {} yet", newest.id, describe_location(state, location)))

@@ -1,13 +1,14 @@
 //! Updating and removing nodes.
 
 use crate::{
+    backups,
     cluster::{
         fence,
         membership::{self, MembershipError},
     },
     networks, node_removal,
     orchestrator::taints,
-    state::{Change, Expect, ObjectId, State, Transaction},
+    state::{Change, Expect, ObjectId, State, Transaction, derived::nodes::hostname},
 };
 use proto::model::{Availability, Node, NodeId, NodeSpec, Role, Timestamp};
 use std::{collections::BTreeSet, net::IpAddr};
@@ -38,6 +39,17 @@ pub enum NodeError {
         subnet: String,
         /// The network.
         network: String,
+    },
+    /// Removing it would abandon snapshots.
+    #[error(
+        "node {node} has the only copy of snapshots of {volumes}: bring it back, add a node or a bucket, and run `shoal node \
+         drain {node}`; or give them up with --force"
+    )]
+    HasSnapshots {
+        /// Its hostname.
+        node: String,
+        /// The names of the volumes.
+        volumes: String,
     },
     /// Its place in the cluster forbids it.
     #[error(transparent)]
@@ -103,6 +115,11 @@ pub fn remove(
     now: Timestamp,
 ) -> Result<Vec<Transaction>, NodeError> {
     membership::check_removal(node, force)?;
+    let snapshots = backups::only_copies(state, node.id, now);
+    if !force && !snapshots.is_empty() {
+        let volumes = Vec::from_iter(snapshots.into_iter().map(|it| it.volume)).join(", ");
+        return Err(NodeError::HasSnapshots { node: hostname(state, node.id), volumes });
+    }
     Ok(node_removal::removal(state, node, now))
 }
 

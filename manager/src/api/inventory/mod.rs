@@ -90,8 +90,7 @@ impl inventory_server::Inventory for InventoryService {
         &self,
         request: Request<wire::ListNodeDataRequest>,
     ) -> Result<Response<wire::ListNodeDataResponse>, Status> {
-        let data = self.node_data(&request.get_ref().node).await?;
-        Ok(Response::new(wire::ListNodeDataResponse { data, snapshots: Vec::new() }))
+        Ok(Response::new(self.node_data(&request.get_ref().node).await?))
     }
 
     async fn get_service_counters(

@@ -3,6 +3,7 @@
 use super::{InventoryService, fan_out::partition, views};
 use crate::{
     api::volume_access::{check_access, check_stack},
+    clock::Clock,
     consensus::author::Author,
     dispatcher::{QUERY_TIMEOUT, QueryError, Silence},
     rpc::status::{of_find, of_propose},
@@ -19,8 +20,8 @@ use manager_core::{
 use proto::{
     model::{NodeId, UserRole, mount_options::LOCAL_DRIVER},
     wire::{
-        AdoptVolumeRequest, ListClusterVolumesRequest, ListClusterVolumesResponse, NodeData, NodeQuery,
-        RemoveClusterVolumeRequest,
+        AdoptVolumeRequest, ListClusterVolumesRequest, ListClusterVolumesResponse, ListNodeDataResponse,
+        NodeData, NodeQuery, RemoveClusterVolumeRequest,
     },
 };
 use std::{collections::BTreeSet, time::Duration};
@@ -132,7 +133,7 @@ impl InventoryService {
         self.store.propose(adopted).await.map(drop).map_err(of_propose)
     }
 
-    pub(super) async fn node_data(&self, node: &str) -> Result<Vec<NodeData>, Status> {
+    pub(super) async fn node_data(&self, node: &str) -> Result<ListNodeDataResponse, Status> {
         let node = find::node(&self.state().await?, node).map_err(of_find)?.id;
         self.refresh.nodes(vec![node], &self.refresh.mounted_paths()).await.map_err(of_propose)?;
         let state = self.store.latest();
@@ -147,7 +148,8 @@ impl InventoryService {
             is_movable: Some(backups::moves_with_node(&state, copy)),
             services: services.iter().map(ToString::to_string).collect(),
         });
-        Ok(data.collect())
+        let snapshots = backups::only_copies(&state, node, Clock::wall());
+        Ok(ListNodeDataResponse { data: data.collect(), snapshots })
     }
 }
 

@@ -78,6 +78,19 @@ fn the_oldest_snapshot_outlives_the_replacement_of_every_holder() {
 }
 
 #[test]
+fn only_a_forced_removal_abandons_the_last_copy_of_a_snapshot() {
+    let mut cluster = Cluster::with(db());
+    cluster.set_policy(DATA, "@yearly,copies=1");
+    cluster.take_snapshot();
+    let holder = cluster.holders()[0];
+    cluster.lose(holder);
+    let (state, now) = (&cluster.harness.state, cluster.harness.now);
+    let remove = |force| crate::requests::node::remove(state, state.node(holder).unwrap(), force, now);
+    assert!(remove(false).unwrap_err().to_string().contains("has the only copy of snapshots of shop_data"));
+    assert!(remove(true).is_ok());
+}
+
+#[test]
 fn a_holder_that_reboots_is_not_replaced_but_one_that_stays_down_is() {
     let mut cluster = Cluster::with(db());
     cluster.take_snapshot();
