@@ -1,6 +1,6 @@
 //! The progress and outcome of snapshots, restores and moves.
 
-use super::{quote, sizes};
+use super::{quote, sizes, times};
 use proto::{duration, wire::VolumeOperation};
 
 /// Without a terminal, a step prints a line for each of this many parts of its bytes.
@@ -15,6 +15,11 @@ pub fn title(operation: &VolumeOperation) -> String {
     };
     let plural = if operation.volumes.len() == 1 { "" } else { "s" };
     format!("the {noun} of volume{plural} {}", operation.volumes.join(", "))
+}
+
+/// Names a snapshot with its age: `snapshot 4f1c, taken 5 minutes ago`.
+pub fn snapshot_with_age(id: &str, created_at: i64) -> String {
+    format!("snapshot {id}, taken {}", times::ago(created_at, times::now_ms()).to_lowercase())
 }
 
 /// Formats the current step on one line.

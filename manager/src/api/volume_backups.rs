@@ -167,7 +167,9 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
             backups::find_snapshot(&state, author.person.as_ref(), &selector).map_err(of_backup)?;
         let action = format!("read snapshot {} of volume {}", snapshot.id, set.name);
         author.note(&self.backups.store, vec![action]).await.map_err(of_propose)?;
-        Ok(Response::new(self.backups.read(set.clone(), snapshot.clone())))
+        let warnings =
+            Vec::from_iter(backups::loss_warning(set, snapshot).filter(|_| selector.snapshot.is_empty()));
+        Ok(Response::new(self.backups.read(set.clone(), snapshot.clone(), warnings)))
     }
 
     async fn set_backup_target(

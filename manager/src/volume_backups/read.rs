@@ -24,9 +24,18 @@ use tonic::Status;
 type Chunks = BoxStream<'static, Result<VolumeSnapshotChunk, Status>>;
 
 impl VolumeBackups {
-    /// Returns a snapshot's content. The work starts when the stream is polled.
-    pub(crate) fn read(&self, set: BackupSet, snapshot: Snapshot) -> Chunks {
-        stream::once(self.clone().open_any(set, snapshot)).try_flatten().boxed()
+    /// Returns a snapshot's content. The first chunk identifies it, and has the warnings. The work starts when the stream is polled.
+    pub(crate) fn read(&self, set: BackupSet, snapshot: Snapshot, warnings: Vec<String>) -> Chunks {
+        let mut header = VolumeSnapshotChunk {
+            data: Vec::new(),
+            snapshot: snapshot.id.clone(),
+            snapshot_created_at: snapshot.created_at.0,
+            warnings,
+        };
+        let chunks = stream::once(self.clone().open_any(set, snapshot)).try_flatten();
+        chunks
+            .map_ok(move |chunk| VolumeSnapshotChunk { data: chunk.data, ..std::mem::take(&mut header) })
+            .boxed()
     }
 
     async fn open_any(self, set: BackupSet, snapshot: Snapshot) -> Result<Chunks, Status> {

@@ -57,6 +57,12 @@ impl<'a> Operations<'a> {
         let started = started.map_err(rejection)?.into_inner();
         started.warnings.iter().for_each(|warning| self.session.printer.warning(warning));
         let operation = started.operation.unwrap_or_default();
+        if let Some(at) = operation.snapshot_created_at {
+            self.session.printer.note(&format!(
+                "Restoring {}",
+                volume_operations::snapshot_with_age(&operation.snapshot, at)
+            ));
+        }
         // Polling only reads, so it can be dropped at any point.
         let finished = tokio::select! {
             finished = Box::pin(follow(self.session, &mut self.client, &operation)) => finished?,

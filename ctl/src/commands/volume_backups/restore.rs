@@ -10,6 +10,7 @@ use crate::{
         volume_transfer::OutputFile,
     },
     error::CliError,
+    output::volume_operations::snapshot_with_age,
 };
 use proto::wire::{
     VolumeSnapshotSelector,
@@ -60,6 +61,13 @@ async fn download(
     let is_temporary = output.as_ref().is_some_and(OutputFile::is_temporary);
     let receive = async {
         while let Some(chunk) = chunks.message().await.map_err(CliError::cluster)? {
+            if !chunk.snapshot.is_empty() {
+                session.printer.note(&format!(
+                    "Downloading {}",
+                    snapshot_with_age(&chunk.snapshot, chunk.snapshot_created_at)
+                ));
+            }
+            chunk.warnings.iter().for_each(|warning| session.printer.warning(warning));
             match &mut output {
                 Some(output) => output.file.write_all(&chunk.data).map_err(failed)?,
                 None => session.printer.data(&chunk.data).map_err(|error| failed(error.0))?,

@@ -16,6 +16,7 @@
 //! | `repositories` | choosing holders and sources, and recording their contents |
 //! | `copies` | which snapshots lack a copy |
 //! | `damage` | replacing damaged repositories |
+//! | `data_loss` | detecting that a volume has lost its data |
 //! | `retention` | which snapshots expire |
 //! | `phases` | transitions, cancellation and failure |
 //! | `holds` | stopping the tasks of an operation's volumes |
@@ -28,6 +29,7 @@ pub mod cluster_copy;
 mod concurrency;
 mod copies;
 mod damage;
+mod data_loss;
 mod error;
 mod holds;
 mod mounts;
@@ -49,6 +51,7 @@ mod tests;
 pub use concurrency::has_capacity;
 pub use copies::{MissingCopy, missing_copies, only_copies};
 pub use damage::{obsolete, replaceable};
+pub use data_loss::loss_warning;
 pub use error::{BackupError, ErrorKind};
 pub(crate) use holds::decide;
 pub use holds::has_stopped;

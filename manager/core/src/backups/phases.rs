@@ -204,6 +204,9 @@ fn record_outcome(
                 }
                 if let Some(taken) = set.snapshots.iter_mut().find(|it| it.id == volume.snapshot) {
                     taken.is_pinned |= !operation.is_scheduled;
+                    if state.has_level(STORAGE_LEVEL) {
+                        set.detect_loss(now);
+                    }
                 }
             }
             OperationKind::Verify | OperationKind::Maintenance => {

@@ -1,7 +1,7 @@
 //! Validates and plans the operations that users request.
 
 use super::{
-    BackupError, cancel, command_task, maintainable,
+    BackupError, cancel, command_task, loss_warning, maintainable,
     mounts::{mounters, service_names},
     policy::placement_warning,
     policy_of, relocation,
@@ -36,6 +36,7 @@ use proto::{
         mount::is_volume_name,
         volume_backup::BackupPolicyError,
     },
+    shell::quote_if_needed,
     wire::{
         self,
         start_volume_operation_request::{Kind, Remove, Restore},
@@ -226,6 +227,7 @@ impl<'a> Planner<'a> {
         if snapshot.mode == BackupMode::Dump {
             return Err(BackupError::Dump { volume: name.to_owned(), id: snapshot.id.clone() });
         }
+        self.warnings.extend(loss_warning(set, snapshot).filter(|_| options.snapshot.is_empty()));
         let requested = self.requested_node(&options.to_node)?;
         // A global task has started without the removed node's data, so its volume is replaced in place.
         let replaced = requested.filter(|&node| {
@@ -266,12 +268,36 @@ impl<'a> Planner<'a> {
                     hostname(state, source)
                 ));
             }
+        } else if target == Some(source) {
+            self.warn_of_companions(name, source, snapshot);
         }
         let operation = self.operation(OperationKind::Restore { new_name }, volumes, source);
         relocation::place(state, operation, target, self.now)
     }
 
+    /// Names the volumes that are mounted together with one, and keep their current data while it returns to a snapshot.
+    fn warn_of_companions(&mut self, name: &str, node: NodeId, snapshot: &Snapshot) {
+        for other in relocation::group(self.state, name, node).iter().skip(1) {
+            let Some(copy) = self.state.volume(other, node).filter(|copy| owns(self.user, &copy.owner))
+            else {
+                continue;
+            };
+            let remedy = match set_of(self.state, copy).and_then(|set| set.snapshot(&snapshot.id)) {
+                Some(same) => format!(
+                    "; for the same instant: shoal volume restore --snapshot {} {}",
+                    same.id,
+                    quote_if_needed(other)
+                ),
+                None => String::new(),
+            };
+            self.warnings.push(format!(
+                "volume {other} is mounted together with {name}, and keeps its current data{remedy}"
+            ));
+        }
+    }
+
     /// Selects the snapshot of a volume that leaves a dead node with `name`: of the same instant, or else the newest or closest.
+    /// Files that are older than a dump do not qualify.
     fn companion(
         &mut self,
         name: &str,
@@ -295,6 +321,10 @@ impl<'a> Planner<'a> {
         let snapshot = usable
             .min_by_key(|it| (it.id != with.id, it.created_at.0.abs_diff(wanted)))
             .ok_or_else(missing)?;
+        if set.snapshots.iter().any(|it| it.mode == BackupMode::Dump && it.created_at > snapshot.created_at) {
+            return Err(missing());
+        }
+        self.warnings.extend(loss_warning(set, snapshot));
         if snapshot.id != with.id {
             self.warnings.push(format!(
                 "volume {other} is restored too, from snapshot {} of another instant",

@@ -1,7 +1,7 @@
 //! Which snapshots expire.
 //!
 //! Within a policy's `keep`, a repository retains the newest snapshot of each hour for a day, of each day for a year, and of each
-//! week after that. The newest three never expire.
+//! week after that. The newest three never expire, nor does the last one from before a loss of data.
 
 use super::{destinations, policy_of, repositories::is_reachable};
 use crate::state::{
@@ -58,6 +58,7 @@ fn expired_among(
     let newest = good().take(ALWAYS_KEPT).chain(good().find(|it| it.mode != BackupMode::Dump));
     let mut protected: BTreeSet<&str> = newest.map(|it| it.id.as_str()).collect();
     protected.extend(state.backups().active().flat_map(|it| &it.volumes).map(|it| it.snapshot.as_str()));
+    protected.extend(set.before_loss().map(|it| it.id.as_str()));
     let (mut periods, mut ids) = (BTreeSet::new(), Vec::new());
     for snapshot in past().filter(|it| is_held(it)) {
         let is_retained = (periods.insert(period(snapshot, now)) || snapshot.is_pinned)

@@ -2,7 +2,7 @@
 
 use super::{
     copies::missing_copy,
-    destinations,
+    data_loss, destinations,
     mounts::{keeps_data, mounters, service_names},
     policy::stored_policy,
     repositories::describe_location,
@@ -165,7 +165,7 @@ fn notice(set: &BackupSet, now: Timestamp) -> Option<wire::VolumeNotice> {
     let destroyed = set.destroyed.map(|(at, count)| {
         (at, format!("{count} of its snapshots had no intact copy, and cannot be restored"))
     });
-    let (at, message) = destroyed.filter(|(at, _)| now.since(*at) < DAY)?;
+    let (at, message) = destroyed.max(data_loss::notice(set)).filter(|(at, _)| now.since(*at) < DAY)?;
     Some(wire::VolumeNotice { at: at.0, message })
 }
 
@@ -245,6 +245,11 @@ pub fn describe(state: &State, operation: &Operation) -> wire::VolumeOperation {
         is_finished: operation.is_finished(),
         error: operation.error.clone().unwrap_or_default(),
         snapshot: operation.volumes.first().map(|it| it.snapshot.clone()).unwrap_or_default(),
+        snapshot_created_at: operation
+            .volumes
+            .first()
+            .filter(|_| operation.kind.switches())
+            .and_then(|it| Some(state.backups().set(it.set?)?.snapshot(&it.snapshot)?.created_at.0)),
         services: operation.services.clone(),
         notes: operation.notes.clone(),
         started_at: operation.started_at.0,

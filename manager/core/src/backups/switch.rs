@@ -130,6 +130,13 @@ pub fn switch(
             (set.node, set.hostname) = (target, hostname(state, target));
             if !is_move {
                 set.pin_newest();
+                let restored_at = set.snapshot(&volume.snapshot).map(|it| it.created_at);
+                if set
+                    .before_loss()
+                    .is_some_and(|before| restored_at.is_some_and(|at| at <= before.created_at))
+                {
+                    set.loss = None;
+                }
             }
             changes.push(BackupChange::AwaitRestore { set: set.id, is_awaited: false });
             changes.push(BackupChange::PutSet(Box::new(set)));

@@ -7,7 +7,7 @@ use super::{
         volumes::{Status, VolumeRecord},
     },
 };
-use proto::model::NodeId;
+use proto::model::{NodeId, cluster::STORAGE_LEVEL};
 use std::{cmp::Reverse, sync::Arc};
 
 /// How many finished operations are kept of each class: scheduled or not, with leftovers or without.
@@ -87,6 +87,9 @@ impl State {
         if record.status != status && matches!(record.status, Status::Abandoned | Status::Imported) {
             self.edit_sets(&is_its, &BackupSet::pin_newest);
         }
+        if record.status != status && record.status == Status::Abandoned && self.has_level(STORAGE_LEVEL) {
+            self.edit_sets(&is_its, &BackupSet::record_removal);
+        }
         if record.owner != owner {
             self.edit_sets(&is_its, &|set| set.owner = record.owner.clone());
         }
@@ -107,6 +110,9 @@ impl State {
         }
         let is_its = |set: &BackupSet| set.name == name && set.node == node;
         self.edit_sets(&is_its, &BackupSet::pin_newest);
+        if self.has_level(STORAGE_LEVEL) {
+            self.edit_sets(&is_its, &BackupSet::record_removal);
+        }
         let is_last = self.volumes_named(name).next().is_none();
         let backups = Arc::make_mut(&mut self.backups);
         // A state from the bucket may not know a set's snapshots yet.

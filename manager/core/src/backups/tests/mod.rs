@@ -5,6 +5,7 @@ mod copies;
 mod faults;
 mod host_directories;
 mod operations;
+mod restores;
 mod snapshots;
 
 use super::*;
@@ -103,12 +104,17 @@ impl Cluster {
 
     /// Finishes a snapshot that has reached all its destinations.
     fn store(&mut self, id: OperationId) {
+        self.store_as(id, &Snapshot::default());
+    }
+
+    /// Like [`Self::store`], with the size and mode of a template.
+    fn store_as(&mut self, id: OperationId, template: &Snapshot) {
         for volume in self.operation(id).volumes {
             let (state, created_at) = (&self.harness.state, self.harness.now);
             let stored = update_set(state, volume.set.unwrap(), |set| {
                 for location in destinations(state, set) {
                     set.add_snapshot(
-                        Snapshot { id: volume.snapshot.clone(), created_at, ..Snapshot::default() },
+                        Snapshot { id: volume.snapshot.clone(), created_at, ..template.clone() },
                         location,
                     );
                 }

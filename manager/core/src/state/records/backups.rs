@@ -454,6 +454,19 @@ impl BackupSet {
         }
     }
 
+    /// Returns the last snapshot from before a loss of the volume's data, if it still exists.
+    pub fn before_loss(&self) -> Option<&Snapshot> {
+        self.snapshot(&self.loss.as_ref()?.snapshot)
+    }
+
+    /// Records that a user gave up or removed the volume's data. An earlier loss stays, since its snapshot has more.
+    pub(crate) fn record_removal(&mut self) {
+        if self.before_loss().is_none() {
+            self.loss =
+                self.snapshots.first().map(|it| DataLoss { snapshot: it.id.clone(), detected_at: None });
+        }
+    }
+
     /// Forgets a repository, and the snapshots that no other one has.
     pub fn remove_repository(&mut self, location: Location) {
         self.repositories.remove(&location);

@@ -1,0 +1,82 @@
+//! Which snapshot a restore takes, and what it warns about.
+
+use super::*;
+use crate::{backups::retention::DAY, requests::data};
+use proto::model::BackupMode;
+
+impl Cluster {
+    /// Takes tomorrow's scheduled snapshot, and returns its ID.
+    fn next_day(&mut self, size_bytes: u64) -> String {
+        self.harness.now = self.harness.now + DAY;
+        while let Some(started) = self.start_due() {
+            match self.operation(started).kind.name() {
+                "snapshot" => self.store_as(started, &Snapshot { size_bytes, ..Snapshot::default() }),
+                _ => self.finish(started, None),
+            }
+        }
+        self.set().snapshots[0].id.clone()
+    }
+
+    fn warnings(&mut self, kind: Kind) -> Vec<String> {
+        start(&self.harness.state, None, &request_for(kind), self.harness.now, &mut self.ids)
+            .unwrap()
+            .warnings
+    }
+}
+
+#[test]
+fn the_snapshot_before_a_sudden_loss_is_reported_kept_and_named_until_it_is_restored() {
+    let mut cluster = Cluster::with(db());
+    cluster.set_policy(DATA, "@daily,keep=2d");
+    cluster.next_day(60_000_000);
+    let good = cluster.next_day(30_000_000);
+    assert_eq!((cluster.status().notice, cluster.warnings(restore_on(""))), (None, vec![]));
+    cluster.next_day(0);
+    let notice = cluster.status().notice.unwrap().message;
+    assert_eq!(notice, format!("it has lost most of its 30MB; snapshot {good} from before is kept"));
+    (0..5).for_each(|_| _ = cluster.next_day(1000));
+    assert_eq!(cluster.status().notice, None);
+    let (state, set) = (&cluster.harness.state, cluster.set());
+    let expired = expired(state, &set, destinations(state, &set)[0], cluster.harness.now);
+    assert!(expired.len() == 4 && !expired.contains(&good), "{expired:?}");
+    assert!(cluster.warnings(restore_on(""))[0].ends_with(&format!("use --snapshot {good}")));
+
+    let restore =
+        cluster.start(Kind::Restore(request::Restore { snapshot: good, ..Default::default() })).unwrap();
+    cluster.complete(restore);
+    assert_eq!(cluster.set().loss, None);
+}
+
+#[test]
+fn a_restore_names_the_last_snapshot_of_data_that_was_given_up_until_the_volume_outgrows_it() {
+    let mut cluster = Cluster::with(db());
+    cluster.set_policy(DATA, "@daily");
+    let good = cluster.next_day(500);
+    cluster.lose(id(1));
+    let left = data::leave(&cluster.harness.state, &cluster.harness.service(cluster.db), None).unwrap();
+    cluster.harness.apply(&left);
+    cluster.harness.run_for(MINUTE);
+    assert_ne!(cluster.next_day(400), good);
+    let warnings = cluster.warnings(restore_on(""));
+    assert!(warnings[0].contains("was given up") && warnings[0].ends_with(&good), "{warnings:?}");
+    assert_eq!(cluster.status().notice, None);
+    cluster.next_day(600);
+    assert_eq!(cluster.warnings(restore_on("")), [""; 0]);
+}
+
+#[test]
+fn a_restore_names_the_other_volumes_of_a_task_and_never_prefers_their_files_to_a_newer_dump() {
+    let mut cluster = Cluster::with(db().volume("shop_wal"));
+    cluster.set_policy("", "@daily");
+    let both = cluster.next_day(0);
+    assert!(cluster.warnings(restore_on(""))[0].ends_with(&format!("restore --snapshot {both} shop_wal")));
+
+    cluster.lose(id(1));
+    let (state, created_at) = (&cluster.harness.state, cluster.harness.now);
+    let dumped = update_set(state, state.backups().sets_named("shop_wal").next().unwrap().id, |set| {
+        let dump = Snapshot { id: "dump".into(), created_at, mode: BackupMode::Dump, ..Snapshot::default() };
+        set.add_snapshot(dump, destinations(state, set)[0]);
+    });
+    cluster.harness.apply(&dumped);
+    assert!(matches!(cluster.start(restore_on("node-2")), Err(BackupError::Incomplete { .. })));
+}
