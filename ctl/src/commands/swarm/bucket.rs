@@ -9,7 +9,7 @@ use crate::{
     client::Client,
     commands::{cluster_support, project_delivery, retry::is_lost, service::converge},
     error::CliError,
-    output::{progress::Goal, times},
+    output::{progress::Goal, times, volume_operations::snapshot_with_age},
     terminal,
 };
 use proto::{
@@ -185,9 +185,17 @@ async fn wait_for_volumes(session: &Session, client: &Client) -> Result<GetRecov
             if report.restoring.is_empty() {
                 return Ok(report);
             }
-            if report.restoring != shown {
-                shown = report.restoring;
-                session.printer.note(&format!("Restoring volumes: {}", shown.join(", ")));
+            if report.restoring.iter().any(|name| !shown.contains(name))
+                && let Some(listed) = tolerate(list(client).await, &mut lost_polls)?
+            {
+                for name in report.restoring.iter().filter(|name| !shown.contains(name)) {
+                    let volume = listed.volumes.iter().find(|it| it.name == *name && it.is_unreachable);
+                    let from = volume
+                        .and_then(|it| it.snapshots.first())
+                        .map(|it| format!(" from {}", snapshot_with_age(&it.id, it.created_at)));
+                    session.printer.note(&format!("Restoring volume {name}{}", from.unwrap_or_default()));
+                }
+                shown.extend(report.restoring);
             }
         }
         sleep(POLL_INTERVAL).await;

@@ -5,14 +5,14 @@ use crate::{
     node_removal,
     orchestrator::takes_tasks,
     queries::{
-        backups::{copy_of, global_mounters, is_per_node},
+        backups::{copy_of, global_mounters, is_per_node, set_of},
         placement,
     },
     state::{
         Change, Refusal, State, Transaction,
         derived::claims::{claims, describe},
         records::{
-            backups::{BackupChange, BackupSet, ClusterCopy, Location, Operation, SetId},
+            backups::{BackupChange, BackupSet, ClusterCopy, Location, Operation, SetId, Snapshot},
             volumes::{Contents, Status, VolumeChange, VolumeRecord},
         },
     },
@@ -21,6 +21,7 @@ use crate::{
 };
 use proto::{
     model::{BackupMode, BackupTarget, IdSource, NodeId, Timestamp},
+    shell::quote_if_needed,
     wire::{
         GetRecoveryResponse, ResticSnapshot, StartVolumeOperationRequest,
         start_volume_operation_request as request,
@@ -65,8 +66,25 @@ pub fn prepare(state: &mut State, recovery: &Recovery, now: Timestamp) -> Result
     }
     let (before, mut warnings) = (state.clone(), Vec::new());
     for set in before.backups().sets.values() {
-        let Some((copy, snapshot)) = current_copy(&before, set).zip(newest_in_bucket(set)) else { continue };
         let (name, hostname) = (&set.name, &set.hostname);
+        let Some(copy) = current_copy(&before, set) else { continue };
+        let Some(snapshot) = newest_in_bucket(set) else {
+            // The report covers the volumes that tasks wait for.
+            if before.bound_to(name, set.node).next().is_none() {
+                warnings.extend(
+                    dump_remedy(set)
+                        .map(|it| format!("tasks start without volume {name} of node {hostname}: {it}")),
+                );
+            }
+            continue;
+        };
+        if let Some(before) = set.before_loss().filter(|it| it.id != snapshot) {
+            warnings.push(format!(
+                "volume {name} is restored from after a loss of its data; for the last snapshot from before: shoal volume \
+                 restore --snapshot {} {name}",
+                before.id
+            ));
+        }
         match await_restore(&before, set, copy) {
             Some(awaited) => _ = state.apply(&awaited)?,
             None => warnings.push(format!(
@@ -115,12 +133,22 @@ fn is_named_after_node(state: &State, set: &BackupSet) -> bool {
         && global_mounters(state, &set.name, NodeId::from_bits(0)).is_empty()
 }
 
-/// Returns the ID of the newest snapshot of a volume's files in the bucket.
+/// Returns the ID of the newest snapshot in the bucket, unless that is a dump. Older files may be years behind it.
 fn newest_in_bucket(set: &BackupSet) -> Option<&str> {
-    let mut of_files = set.snapshots.iter().filter(|snapshot| snapshot.mode != BackupMode::Dump);
-    of_files
-        .find(|snapshot| snapshot.locations.contains(&Location::Bucket))
-        .map(|snapshot| snapshot.id.as_str())
+    in_bucket(set).next().filter(|it| it.mode != BackupMode::Dump).map(|it| it.id.as_str())
+}
+
+fn in_bucket(set: &BackupSet) -> impl Iterator<Item = &Snapshot> {
+    set.snapshots.iter().filter(|it| it.locations.contains(&Location::Bucket))
+}
+
+/// Describes how to get the newest snapshot in the bucket, if that is a dump.
+fn dump_remedy(set: &BackupSet) -> Option<String> {
+    let dump = in_bucket(set).next().filter(|it| it.mode == BackupMode::Dump)?;
+    Some(format!(
+        "its newest snapshot is a dump, to load into the running service from `shoal volume restore --snapshot {} -o FILE {}`",
+        dump.id, set.name
+    ))
 }
 
 /// Returns the next step of the automatic restore. One operation runs at a time, so that each is placed with the last in view.
@@ -217,12 +245,17 @@ pub fn report(state: &State, now: Timestamp) -> GetRecoveryResponse {
     for copy in state.volumes().filter(|copy| copy.is_lost(state)) {
         without_data.extend(users(state, copy));
         if !all_awaited(state).any(|set| set.name == copy.name && set.node == copy.node) {
+            let cause = set_of(state, copy).and_then(dump_remedy);
+            // `service leave-data` would also give up the service's other volumes.
             report.warnings.push(format!(
-                "{} of node {} {}, and the bucket has no snapshot of its files: supply a copy, or start without it \
-                 with `shoal service leave-data SERVICE`",
+                "{} of node {} {}, and {}; supply a copy, or start without this volume with `shoal volume rm --force \
+                 --node {} {}`",
                 describe(&copy.name),
                 copy.hostname,
                 if copy.contents == Contents::Empty { "was last seen empty" } else { "is lost" },
+                cause.as_deref().unwrap_or("the bucket has no snapshot of it"),
+                copy.node,
+                quote_if_needed(&copy.name),
             ));
         }
     }
@@ -311,6 +344,29 @@ pub(super) mod tests {
             assert!(!step(&mut harness));
             assert!(next(&harness.state, harness.now + RETRY_DELAY, &mut TrialIds::default()).is_some());
         }
+    }
+
+    #[test]
+    fn older_files_are_not_restored_over_a_newer_dump() {
+        let (mut harness, db) = recovered(service("db"), false);
+        let dump = Snapshot {
+            id: "dump".into(),
+            created_at: Timestamp(3),
+            mode: BackupMode::Dump,
+            ..Default::default()
+        };
+        harness.apply(&update_set(&harness.state, SetId::from_bits(1), |set| {
+            set.add_snapshot(dump, Location::Bucket)
+        }));
+        while step(&mut harness) {}
+        harness.settle();
+        assert!(harness.state.backups().operations.is_empty());
+        assert!(!harness.states(db).contains(&proto::model::TaskState::Running));
+        let warnings = report(&harness.state, harness.now).warnings;
+        assert!(
+            warnings[0].contains("--snapshot dump -o FILE db") && warnings[0].contains("volume rm --force"),
+            "{warnings:?}"
+        );
     }
 
     #[test]
