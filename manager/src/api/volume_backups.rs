@@ -120,11 +120,16 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
         let (author, request) = (author_of(&request)?, request.into_inner());
         require_volume(&request.volume)?;
         self.refresh().await?;
+        let mut unlisted = Vec::new();
+        if matches!(request.kind, Some(wire::start_volume_operation_request::Kind::Restore(_))) {
+            unlisted = self.backups.discover(author.person.as_ref(), &request.volume).await;
+        }
         loop {
             let (state, user) = (self.state().await?, author.person.as_ref());
-            let Planned { operation, transaction, warnings } =
+            let Planned { operation, transaction, mut warnings } =
                 backups::start(&state, user, &request, Clock::wall(), &mut RandomIds).map_err(of_backup)?;
             if self.commit(&author, transaction, action(&state, &operation)).await? {
+                warnings.append(&mut unlisted);
                 let operation = Some(self.view(&operation));
                 return Ok(Response::new(wire::StartVolumeOperationResponse { operation, warnings }));
             }
@@ -162,13 +167,13 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
     ) -> Result<Response<Self::ReadVolumeSnapshotStream>, Status> {
         let (author, selector) = (author_of(&request)?, request.into_inner());
         require_volume(&selector.volume)?;
+        let mut warnings = self.backups.discover(author.person.as_ref(), &selector.volume).await;
         let state = self.state().await?;
         let (set, snapshot) =
             backups::find_snapshot(&state, author.person.as_ref(), &selector).map_err(of_backup)?;
         let action = format!("read snapshot {} of volume {}", snapshot.id, set.name);
         author.note(&self.backups.store, vec![action]).await.map_err(of_propose)?;
-        let warnings =
-            Vec::from_iter(backups::loss_warning(set, snapshot).filter(|_| selector.snapshot.is_empty()));
+        warnings.extend(backups::loss_warning(set, snapshot).filter(|_| selector.snapshot.is_empty()));
         Ok(Response::new(self.backups.read(set.clone(), snapshot.clone(), warnings)))
     }
 

@@ -8,6 +8,7 @@ pub mod bucket;
 mod checks;
 mod cleanup;
 mod copies;
+mod discovery;
 mod driver;
 mod grants;
 mod hooks;

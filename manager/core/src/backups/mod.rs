@@ -65,7 +65,7 @@ pub use repositories::{destinations, maintainable, sources, update_set};
 pub use retention::expired;
 pub use runners::runners;
 pub use schedule::{Due, check_part, next_due};
-pub use select::{find_operation, find_snapshot};
+pub use select::{find_operation, find_snapshot, outdated_sets};
 pub use status::{describe, list};
 pub use switch::{
     bound_directory, due_retirements, overwrites, record_removed, record_renamed, replaced_name, switch,

@@ -105,6 +105,11 @@ impl BackupSet {
             }
             !known.locations.is_empty()
         });
+        self.add_listed(location, listed);
+    }
+
+    /// Adds the snapshots of a listing, and removes none.
+    pub fn add_listed(&mut self, location: Location, listed: &[wire::ResticSnapshot]) {
         let mut listed = Vec::from_iter(listed);
         listed.sort_by_key(|it| Reverse(it.created_at));
         for it in listed.into_iter().take(LISTED_MAX) {

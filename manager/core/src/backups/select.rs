@@ -190,6 +190,15 @@ pub fn find_snapshot<'a>(
     Ok((set, snapshot))
 }
 
+/// Returns the sets of a volume whose repositories may have newer snapshots than the state, which was restored since their last one.
+pub fn outdated_sets<'a>(state: &'a State, user: Option<&User>, volume: &str) -> Vec<&'a BackupSet> {
+    let Some(restored_at) = state.cluster().and_then(|cluster| cluster.generation.since) else {
+        return Vec::new();
+    };
+    let sets = state.backups().sets_named(volume).filter(|set| owns(user, &set.owner));
+    sets.filter(|set| set.snapshots.first().is_none_or(|newest| newest.created_at < restored_at)).collect()
+}
+
 /// Finds a running or recent operation.
 pub fn find_operation<'a>(
     state: &'a State,

@@ -80,3 +80,17 @@ fn a_restore_names_the_other_volumes_of_a_task_and_never_prefers_their_files_to_
     cluster.harness.apply(&dumped);
     assert!(matches!(cluster.start(restore_on("node-2")), Err(BackupError::Incomplete { .. })));
 }
+
+#[test]
+fn a_restored_state_is_outdated_until_its_next_snapshot() {
+    let mut cluster = Cluster::with(db());
+    let is_outdated = |cluster: &Cluster| !outdated_sets(&cluster.harness.state, None, DATA).is_empty();
+    cluster.take_snapshot();
+    assert!(!is_outdated(&cluster));
+    cluster.harness.now = cluster.harness.now + MINUTE;
+    let since = Some(cluster.harness.now);
+    cluster.harness.edit_cluster(|it| it.generation.since = since);
+    assert!(is_outdated(&cluster));
+    cluster.take_snapshot();
+    assert!(!is_outdated(&cluster));
+}
