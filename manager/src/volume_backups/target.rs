@@ -12,7 +12,7 @@ use manager_core::{
 };
 use proto::wire::{
     self, VolumeStepResult,
-    volume_step::{Commit, Kind, Pull},
+    volume_step::{Commit, Discard, Kind, Pull},
 };
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::sleep;
@@ -28,8 +28,17 @@ impl Driver<'_> {
         let operation = &self.operation;
         let hostname = hostname(&self.state(), operation.target);
         self.show(format!("checking node {hostname}"));
-        let names = operation.volumes.iter().map(|volume| operation.target_name(volume).to_owned()).collect();
-        let probed = self.leader.steps.probe(operation.target, names).await?;
+        let names =
+            Vec::from_iter(operation.volumes.iter().map(|volume| operation.target_name(volume).to_owned()));
+        let mut probed = self.leader.steps.probe(operation.target, names.clone()).await?;
+        // A capture is only a cache, and on ext4 as large as its volume.
+        if operation.phase == Phase::Queued
+            && operation.source == operation.target
+            && bytes > probed.free_bytes
+        {
+            self.step(operation.target, Kind::Discard(Discard { captures: self.names() })).await?;
+            probed = self.leader.steps.probe(operation.target, names).await?;
+        }
         if let Some(name) = operation.new_name().filter(|_| !probed.volumes.is_empty()) {
             return Err(Status::already_exists(format!(
                 "volume {name} already exists on node {hostname}: choose another name"

@@ -66,8 +66,8 @@ pub(super) enum PrepareError {
     #[error("this node is not accepting new tasks: {0}")]
     Pressure(String),
     #[error(
-        "volume `{volume}` has vanished from this node: mount its disk, or restore it with `shoal volume import --node \
-         {node} {volume}`; to start without the data: shoal service leave-data {slot}"
+        "volume `{volume}` has vanished from this node: mount its disk, restore a snapshot with `shoal volume restore \
+         {volume}`, or an archive with `shoal volume import --node {node} {volume}`; to start without the data: shoal service leave-data {slot}"
     )]
     VolumeVanished { volume: String, node: String, slot: String },
     #[error("{cause}; to start without the data: shoal service leave-data {slot}")]
