@@ -95,7 +95,7 @@ pub struct RmArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The services that use the volume stop while its data is switched. The replaced data is kept as
-another volume.")]
+another volume, to which --undo returns.")]
 pub struct RestoreArgs {
     /// Snapshot ID, or its prefix [default: the newest]
     #[arg(long, value_name = "SNAPSHOT", value_parser = NonEmptyStringValueParser::new())]
@@ -103,6 +103,12 @@ pub struct RestoreArgs {
     /// Restore into a new volume, and leave the original and its services unchanged
     #[arg(long = "as", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub new_name: Option<String>,
+    /// Stack that owns the new volume [default: that of the original]
+    #[arg(long, value_name = "STACK", requires = "new_name", value_parser = NonEmptyStringValueParser::new())]
+    pub stack: Option<String>,
+    /// Return to the data that the last restore replaced
+    #[arg(long, conflicts_with_all = ["snapshot", "new_name", "stack", "node", "output"])]
+    pub undo: bool,
     /// Node to restore on, by name or ID [default: the volume's node or, if that was removed, one that fits its services]
     #[arg(long, value_name = "NODE", value_parser = NonEmptyStringValueParser::new())]
     pub node: Option<String>,
@@ -110,7 +116,7 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "NODE", value_parser = NonEmptyStringValueParser::new())]
     pub from: Option<String>,
     /// Change no volume, and write the snapshot to a file, or '-' for stdout: a dump as it is, files as a tar archive
-    #[arg(short, long, value_name = "FILE", conflicts_with_all = ["new_name", "node"])]
+    #[arg(short, long, value_name = "FILE", conflicts_with_all = ["new_name", "stack", "node"])]
     pub output: Option<PathBuf>,
     /// Volume name
     #[arg(value_name = "VOLUME", value_parser = NonEmptyStringValueParser::new())]
@@ -146,6 +152,8 @@ mod tests {
             ("restore --as '' db", ErrorKind::InvalidValue),
             ("restore --snapshot '' db", ErrorKind::InvalidValue),
             ("restore --as copy -o db.tar db", ErrorKind::ArgumentConflict),
+            ("restore --undo --snapshot 1a2b db", ErrorKind::ArgumentConflict),
+            ("restore --stack staging db", ErrorKind::MissingRequiredArgument),
             ("snapshot rm db", ErrorKind::MissingRequiredArgument),
             ("snapshot rm db ''", ErrorKind::InvalidValue),
             ("snapshot rm --all db 1a2b", ErrorKind::ArgumentConflict),

@@ -80,6 +80,7 @@ async fn older_managers_get_no_request_that_they_would_apply_in_part() {
         vec!["stack", "deploy", "-c", path.to_str().unwrap(), "shop"],
         vec!["swarm", "update", "--volume-backup", "@daily"],
         vec!["node", "drain", "--move-volumes", "w1"],
+        vec!["volume", "restore", "--undo", "db"],
     ] {
         let ran = fake.shoal(&args).await;
         assert!(ran.status != 0 && ran.stderr.contains("upgrade all managers"), "{args:?}: {ran:?}");

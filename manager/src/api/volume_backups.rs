@@ -207,6 +207,9 @@ fn action(state: &State, operation: &Operation) -> String {
     let node = hostname(state, operation.target);
     match &operation.kind {
         OperationKind::Snapshot { .. } => format!("snapshot volume {volumes} on node {node}"),
+        OperationKind::Restore { .. } if snapshot.is_empty() => {
+            format!("undo the restore of volume {volumes} on node {node}")
+        }
         OperationKind::Restore { new_name } => {
             let renamed = new_name.as_ref().map(|name| format!(" as {name}")).unwrap_or_default();
             format!("restore volume {volumes}{renamed} on node {node} from snapshot {snapshot}")

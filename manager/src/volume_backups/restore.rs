@@ -1,4 +1,4 @@
-//! Restores snapshots beside the volumes, from the first repository that works, and then switches to them.
+//! Restores snapshots beside the volumes, from the first repository that works or from a replaced copy, and then switches to them.
 
 use super::{
     checks,
@@ -11,43 +11,79 @@ use manager_core::{
     images::{access::is_manager, replication::is_up},
     state::{
         State, Transaction,
-        records::backups::{BackupChange, BackupSet, Location, OperationId, OperationVolume, Phase},
+        records::{
+            backups::{BackupChange, BackupSet, Location, OperationId, OperationVolume, Phase},
+            volumes::Owner,
+        },
     },
 };
-use proto::model::host_path::storage_name;
+use proto::model::{host_path::storage_name, stack::STACK_LABEL};
 use proto::wire::{
     ResticRepository,
     repository_step::{Kind as Action, Replicate},
     volume_step::{Kind, Restore},
 };
+use std::collections::BTreeMap;
 use tonic::{Code, Status};
 
 impl Driver<'_> {
     pub(super) async fn restore(&self) -> Result<(), Status> {
         let operation = &self.operation;
-        let (mut sets, mut bytes) = (Vec::new(), 0);
-        for volume in &operation.volumes {
-            let set = self.set(volume)?;
-            bytes += set.snapshot(&volume.snapshot).map_or(0, |snapshot| snapshot.size_bytes);
-            sets.push(set);
-        }
         if operation.phase < Phase::Stopping {
+            let mut bytes = 0;
+            for volume in &operation.volumes {
+                bytes += self.size(volume).await?;
+            }
             let probed = self.probe_target(bytes).await?;
-            let hostname = hostname(&self.state(), operation.target);
-            checks::restic(&hostname, &probed)?;
+            if operation.volumes.iter().any(|volume| volume.from_volume.is_none()) {
+                checks::restic(&hostname(&self.state(), operation.target), &probed)?;
+            }
             // Without the source nothing runs, so a missing image must not keep the data from being restored.
             if operation.source != operation.target && is_up(&self.state(), operation.source) {
                 self.pull_images().await?;
             }
-            for (volume, set) in operation.volumes.iter().zip(&sets) {
-                self.stage(volume, set).await?;
+            for volume in &operation.volumes {
+                match &volume.from_volume {
+                    Some(from) => self.stage_copy(volume, from).await?,
+                    None => self.stage(volume, &*self.set(volume)?).await?,
+                }
             }
         }
         if operation.phase < Phase::Switching {
             self.stop_tasks().await?;
         }
-        let labels = sets.iter().map(|set| set.labels.clone()).collect();
-        self.switch(labels).await
+        self.switch(operation.volumes.iter().map(|volume| self.labels(volume)).collect()).await
+    }
+
+    /// Returns the size of the data that a volume gets.
+    async fn size(&self, volume: &OperationVolume) -> Result<u64, Status> {
+        let Some(from) = &volume.from_volume else {
+            return Ok(self
+                .set(volume)?
+                .snapshot(&volume.snapshot)
+                .map_or(0, |snapshot| snapshot.size_bytes));
+        };
+        let probed = self.leader.steps.probe(self.operation.target, vec![from.clone()]).await?;
+        checks::only_tasks(&hostname(&self.state(), self.operation.target), &probed)?;
+        Ok(probed.volumes.get(from).map_or(0, |it| it.size_bytes))
+    }
+
+    /// Returns the labels that a volume gets if it is new. A copy for another stack must not name the original's.
+    fn labels(&self, volume: &OperationVolume) -> BTreeMap<String, String> {
+        let Ok(set) = self.set(volume) else { return BTreeMap::new() };
+        match &volume.owner {
+            Owner::Stack(stack) if volume.owner != set.owner => {
+                [(STACK_LABEL.to_owned(), stack.clone())].into()
+            }
+            _ => set.labels.clone(),
+        }
+    }
+
+    async fn stage_copy(&self, volume: &OperationVolume, from: &str) -> Result<(), Status> {
+        self.show(format!("copying {from}"));
+        let copy =
+            Restore { volume: volume.name.clone(), from_volume: from.to_owned(), ..Default::default() };
+        self.step(self.operation.target, Kind::Restore(copy)).await.map(drop)
     }
 
     async fn stage(&self, volume: &OperationVolume, set: &BackupSet) -> Result<(), Status> {

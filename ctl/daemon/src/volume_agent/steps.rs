@@ -54,6 +54,10 @@ impl Service {
                 blocking(move || containers.capture_volumes(&copies, &step, &request)).await
             }
             Kind::Backup(request) => Box::pin(self.backup(&step, request, events)).await,
+            Kind::Restore(request) if !request.from_volume.is_empty() => {
+                blocking(move || copies.stage_copy(&step, &request.from_volume, &request.volume)).await?;
+                Ok(VolumeStepResult::default())
+            }
             Kind::Restore(request) => {
                 Box::pin(self.restore(&step, request, events)).await?;
                 Ok(VolumeStepResult::default())

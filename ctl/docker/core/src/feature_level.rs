@@ -1,10 +1,10 @@
-//! Finds the options of a request that need feature level 12 or 13. Clients check them, because an older leader ignores
+//! Finds the options of a request that need feature level 12 or higher. Clients check them, because an older leader ignores
 //! unknown fields.
 
 use proto::{
     model::{
         Problem, Problems,
-        cluster::{INGRESS_LEVEL, VOLUMES_LEVEL},
+        cluster::{INGRESS_LEVEL, STORAGE_LEVEL, VOLUMES_LEVEL},
         data_path::DATA_PATH_PORT,
         field_path::Field,
     },
@@ -28,6 +28,13 @@ pub const KERNEL_OPTIONS: &str = "KernelOptions";
 pub const TOKEN_EXPIRY: &str = "--expires";
 /// The option that limits a stack's lifetime.
 pub const STACK_TTL: &str = "--ttl";
+/// The option that reverses a restore.
+pub const RESTORE_UNDO: &str = "--undo";
+/// The option that gives a restored copy to another stack.
+pub const RESTORE_STACK: &str = "--stack";
+
+/// The options that need level 14.
+const LEVEL_14: [&str; 2] = [RESTORE_STACK, RESTORE_UNDO];
 
 /// The options that need level 13.
 const LEVEL_13: [&str; 13] = [
@@ -109,7 +116,13 @@ pub fn of_cluster(spec: &ClusterSpec) -> Vec<&'static str> {
 pub fn check(options: &[&str], feature_level: u32) -> Result<(), Problems> {
     let mut problems = Problems::default();
     for option in options {
-        let needed = if LEVEL_13.contains(option) { VOLUMES_LEVEL } else { INGRESS_LEVEL };
+        let needed = if LEVEL_14.contains(option) {
+            STORAGE_LEVEL
+        } else if LEVEL_13.contains(option) {
+            VOLUMES_LEVEL
+        } else {
+            INGRESS_LEVEL
+        };
         if feature_level < needed {
             let error = format!(
                 "needs feature level {needed}, but the cluster has level {feature_level}: upgrade all managers first"

@@ -4,7 +4,7 @@ use super::{operation::Operations, rejection};
 use crate::{
     args::volume_backups::RestoreArgs,
     commands::{
-        Session,
+        Session, cluster_support,
         image::{SaveError, save::check_output},
         project_delivery,
         volume_transfer::OutputFile,
@@ -12,6 +12,7 @@ use crate::{
     error::CliError,
     output::volume_operations::snapshot_with_age,
 };
+use docker_core::feature_level::{RESTORE_STACK, RESTORE_UNDO};
 use proto::wire::{
     VolumeSnapshotSelector,
     start_volume_operation_request::{Kind, Restore},
@@ -30,11 +31,17 @@ pub async fn run(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
         return download(session, selector, (path != Path::new("-")).then_some(path)).await;
     }
     let new_name = args.new_name.clone().unwrap_or_default();
-    let restore =
-        Restore { snapshot, new_name, to_node: args.node.unwrap_or_default(), ..Default::default() };
+    let options = [(args.undo, RESTORE_UNDO), (args.stack.is_some(), RESTORE_STACK)];
+    let options =
+        Vec::from_iter(options.into_iter().filter_map(|(is_used, option)| is_used.then_some(option)));
+    let (to_node, stack) = (args.node.unwrap_or_default(), args.stack.unwrap_or_default());
+    let restore = Restore { snapshot, new_name, to_node, stack, undo: args.undo };
     let mut operations = Operations::connect(session).await?;
+    cluster_support::require(&operations.client, &options).await?;
     let restored = operations.run(&args.name, args.from, Kind::Restore(restore)).await?;
-    session.printer.note(&format!("Restored snapshot {} on node {}", restored.snapshot, restored.hostname));
+    let restored_data =
+        if args.undo { "the replaced data".to_owned() } else { format!("snapshot {}", restored.snapshot) };
+    session.printer.note(&format!("Restored {restored_data} on node {}", restored.hostname));
     if args.new_name.is_none() {
         operations.await_services(&restored).await?;
         project_delivery::verify_matching(session, |spec| restored.services.contains(&spec.name)).await?;

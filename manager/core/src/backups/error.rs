@@ -68,8 +68,22 @@ pub enum BackupError {
         "the backup policy of volume {volume} is set by stack {stack}: remove x-backup from one of the two stacks"
     )]
     PolicyTaken { volume: String, stack: String },
-    #[error("volume {0} already exists or is reserved: choose another name")]
+    #[error("volume {0} already exists: choose another name, or remove it")]
     NameTaken(String),
+    #[error(
+        "the snapshots of a removed volume reserve the name {0}: pass their owner with --stack, or remove them with `shoal volume snapshot rm --all {0}`"
+    )]
+    NameReserved(String),
+    #[error("node {0} cannot undo a restore: upgrade it and all managers, and finalize the upgrade")]
+    NoUndo(String),
+    #[error(
+        "volume {0} has no restore to undo: its node has no `.replaced-TIME` copy of it; see `shoal volume ls --cluster`"
+    )]
+    NothingReplaced(String),
+    #[error(
+        "service {service} mounts volume {volume}, which has the replaced data: remove that mount, and retry"
+    )]
+    ReplacedInUse { volume: String, service: String },
     #[error(
         "volume {volume} on node {node} holds other data that is in use or has another owner: choose another node, or restore with --as"
     )]

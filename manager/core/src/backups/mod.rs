@@ -10,6 +10,7 @@
 //! | `mounts` | the tasks and slots that mount a copy |
 //! | `select` | finding the volumes and snapshots that a user may reach |
 //! | `plan` | validating and planning an operation |
+//! | `restore` | planning a restore or its undo |
 //! | `relocation` | which volumes change nodes together, and where to |
 //! | `schedule` | which snapshots and maintenance are due |
 //! | `concurrency` | how many operations run at once |
@@ -39,6 +40,7 @@ mod policy;
 pub mod recovery;
 mod relocation;
 mod repositories;
+mod restore;
 mod retention;
 mod runners;
 mod schedule;

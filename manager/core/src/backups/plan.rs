@@ -1,28 +1,27 @@
 //! Validates and plans the operations that users request.
 
 use super::{
-    BackupError, cancel, command_task, loss_warning, maintainable,
+    BackupError, cancel, command_task, maintainable,
     mounts::{mounters, service_names},
     policy::placement_warning,
     policy_of, relocation,
     repositories::describe_location,
     select::{
-        by_prefix, check_access, check_admin, check_directories, check_level, check_node, check_whole,
-        find_copy, find_set, find_snapshot, is_ready, owns,
+        by_prefix, check_access, check_admin, check_directories, check_level, check_node, find_copy,
+        find_set, owns,
     },
-    sources,
     switch::overwritten_directory,
     transaction,
 };
 use crate::{
     queries::{
-        backups::{Busy, copy_of, is_per_node, set_of},
+        backups::{Busy, set_of},
         find,
         host_directories::root_of,
     },
     state::{
         State, Transaction,
-        derived::{claims::named_sources, nodes::hostname},
+        derived::claims::named_sources,
         records::{
             backups::{BackupChange, BackupSet, Operation, OperationKind, OperationVolume, Phase, Snapshot},
             volumes::VolumeRecord,
@@ -31,15 +30,12 @@ use crate::{
 };
 use proto::{
     model::{
-        BackupMode, Id, IdSource, NodeId, Timestamp, User,
-        host_path::{is_host_path, normalize},
-        mount::is_volume_name,
+        BackupMode, Id, IdSource, NodeId, Timestamp, User, host_path::normalize, mount::is_volume_name,
         volume_backup::BackupPolicyError,
     },
-    shell::quote_if_needed,
     wire::{
         self,
-        start_volume_operation_request::{Kind, Remove, Restore},
+        start_volume_operation_request::{Kind, Remove},
     },
 };
 
@@ -85,6 +81,7 @@ pub fn start(
     let mut planner = Planner::new(state, user, now, ids);
     let operation = match request.kind.as_ref().ok_or(BackupError::Invalid("the request has no operation"))? {
         Kind::Snapshot(options) => planner.manual_snapshot(name, node, options.mode)?,
+        Kind::Restore(options) if options.undo => planner.undo(name, node, options)?,
         Kind::Restore(options) => planner.restore(name, node, options)?,
         Kind::Relocate(options) => planner.relocate(name, node, &options.to_node)?,
         Kind::Verify(_) => planner.verify(name, node)?,
@@ -123,12 +120,12 @@ fn preempts(operation: &Operation, other: &Operation) -> bool {
 
 /// Builds one operation, and the changes to its sets.
 pub(super) struct Planner<'a> {
-    state: &'a State,
-    user: Option<&'a User>,
-    now: Timestamp,
+    pub state: &'a State,
+    pub user: Option<&'a User>,
+    pub now: Timestamp,
     ids: &'a mut dyn IdSource,
     changes: Vec<BackupChange>,
-    warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 impl<'a> Planner<'a> {
@@ -141,7 +138,12 @@ impl<'a> Planner<'a> {
         Planned { operation, transaction: transaction(self.changes), warnings: self.warnings }
     }
 
-    fn operation(&mut self, kind: OperationKind, volumes: Vec<OperationVolume>, node: NodeId) -> Operation {
+    pub(super) fn operation(
+        &mut self,
+        kind: OperationKind,
+        volumes: Vec<OperationVolume>,
+        node: NodeId,
+    ) -> Operation {
         let stops = matches!(kind, OperationKind::Move | OperationKind::Restore { new_name: None });
         let stopped = Vec::from_iter(
             volumes.iter().filter(|_| stops).flat_map(|it| mounters(self.state, &it.name, node)),
@@ -166,7 +168,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Finds a copy that the user may reach, on a node that can run steps.
-    fn reachable_copy(&self, name: &str, node: &str) -> Result<&'a VolumeRecord, BackupError> {
+    pub(super) fn reachable_copy(&self, name: &str, node: &str) -> Result<&'a VolumeRecord, BackupError> {
         check_access(self.state, self.user, name)?;
         let copy = find_copy(self.state, name, node)?;
         check_node(self.state, copy.node)?;
@@ -216,124 +218,6 @@ impl<'a> Planner<'a> {
         Operation { services: service_names(&stopped), ..operation }
     }
 
-    fn restore(&mut self, name: &str, node: &str, options: &Restore) -> Result<Operation, BackupError> {
-        let state = self.state;
-        let selector = wire::VolumeSnapshotSelector {
-            volume: name.to_owned(),
-            node: node.to_owned(),
-            snapshot: options.snapshot.clone(),
-        };
-        let (set, snapshot) = find_snapshot(state, self.user, &selector)?;
-        if snapshot.mode == BackupMode::Dump {
-            return Err(BackupError::Dump { volume: name.to_owned(), id: snapshot.id.clone() });
-        }
-        self.warnings.extend(loss_warning(set, snapshot).filter(|_| options.snapshot.is_empty()));
-        let requested = self.requested_node(&options.to_node)?;
-        // A global task has started without the removed node's data, so its volume is replaced in place.
-        let replaced = requested.filter(|&node| {
-            state.node(set.node).is_none()
-                && state.volume(name, node).is_some()
-                && is_per_node(state, name, node)
-        });
-        let source = copy_of(state, set).map(|copy| copy.node).or(replaced).unwrap_or(set.node);
-        let new_name = Some(options.new_name.clone()).filter(|name| !name.is_empty());
-        let mut volumes = vec![volume_of(set, &snapshot.id)];
-        // A node that is down may only be restarting, so leaving it is the user's decision.
-        let stays = is_ready(state, source) || (state.node(source).is_some() && new_name.is_none());
-        let target = requested.or(stays.then_some(source));
-        if new_name.is_none() {
-            check_whole(state, name, source)?;
-        }
-        if let Some(new_name) = &new_name {
-            if is_host_path(new_name) {
-                return Err(BackupError::Invalid("--as takes the name of a new volume, not a host path"));
-            }
-            check_name(new_name)?;
-            check_access(state, self.user, new_name)?;
-        } else if copy_of(state, set).is_none()
-            && let Some(used) = state
-                .volumes_named(name)
-                .find(|it| it.node != source && !mounters(state, name, it.node).is_empty())
-            && options.to_node.is_empty()
-        {
-            // The restore would succeed without reaching the service.
-            return Err(BackupError::Superseded { volume: name.to_owned(), node: used.hostname.clone() });
-        } else if !is_ready(state, source) && target != Some(source) {
-            for other in relocation::group(state, name, source).iter().skip(1) {
-                volumes.push(self.companion(name, other, source, snapshot, options.snapshot.is_empty())?);
-            }
-            if state.node(source).is_some() && state.volume(name, source).is_some() {
-                self.warnings.push(format!(
-                    "node {} is down, and may still run the old task: when it returns, it stops the task and keeps its data as {name}.diverged-TIME",
-                    hostname(state, source)
-                ));
-            }
-        } else if target == Some(source) {
-            self.warn_of_companions(name, source, snapshot);
-        }
-        let operation = self.operation(OperationKind::Restore { new_name }, volumes, source);
-        relocation::place(state, operation, target, self.now)
-    }
-
-    /// Names the volumes that are mounted together with one, and keep their current data while it returns to a snapshot.
-    fn warn_of_companions(&mut self, name: &str, node: NodeId, snapshot: &Snapshot) {
-        for other in relocation::group(self.state, name, node).iter().skip(1) {
-            let Some(copy) = self.state.volume(other, node).filter(|copy| owns(self.user, &copy.owner))
-            else {
-                continue;
-            };
-            let remedy = match set_of(self.state, copy).and_then(|set| set.snapshot(&snapshot.id)) {
-                Some(same) => format!(
-                    "; for the same instant: shoal volume restore --snapshot {} {}",
-                    same.id,
-                    quote_if_needed(other)
-                ),
-                None => String::new(),
-            };
-            self.warnings.push(format!(
-                "volume {other} is mounted together with {name}, and keeps its current data{remedy}"
-            ));
-        }
-    }
-
-    /// Selects the snapshot of a volume that leaves a dead node with `name`: of the same instant, or else the newest or closest.
-    /// Files that are older than a dump do not qualify.
-    fn companion(
-        &mut self,
-        name: &str,
-        other: &str,
-        source: NodeId,
-        with: &Snapshot,
-        wants_newest: bool,
-    ) -> Result<OperationVolume, BackupError> {
-        let state = self.state;
-        let missing = || BackupError::Incomplete {
-            volume: name.to_owned(),
-            other: other.to_owned(),
-            node: hostname(state, source),
-        };
-        let set = state.volume(other, source).and_then(|copy| set_of(state, copy)).ok_or_else(missing)?;
-        let usable = set
-            .snapshots
-            .iter()
-            .filter(|it| it.mode != BackupMode::Dump && !sources(state, set, it, source).is_empty());
-        let wanted = if wants_newest { i64::MAX } else { with.created_at.0 };
-        let snapshot = usable
-            .min_by_key(|it| (it.id != with.id, it.created_at.0.abs_diff(wanted)))
-            .ok_or_else(missing)?;
-        if set.snapshots.iter().any(|it| it.mode == BackupMode::Dump && it.created_at > snapshot.created_at) {
-            return Err(missing());
-        }
-        self.warnings.extend(loss_warning(set, snapshot));
-        if snapshot.id != with.id {
-            self.warnings.push(format!(
-                "volume {other} is restored too, from snapshot {} of another instant",
-                snapshot.id
-            ));
-        }
-        Ok(volume_of(set, &snapshot.id))
-    }
-
     fn relocate(&mut self, name: &str, node: &str, to_node: &str) -> Result<Operation, BackupError> {
         let (state, copy) = (self.state, self.reachable_copy(name, node)?);
         let target = self.requested_node(to_node)?;
@@ -356,7 +240,7 @@ impl<'a> Planner<'a> {
         relocation::place(state, operation, target, self.now)
     }
 
-    fn requested_node(&self, name: &str) -> Result<Option<NodeId>, BackupError> {
+    pub(super) fn requested_node(&self, name: &str) -> Result<Option<NodeId>, BackupError> {
         Ok(if name.is_empty() { None } else { Some(find::node(self.state, name)?.id) })
     }
 
@@ -404,7 +288,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-fn volume_of(set: &BackupSet, snapshot: &str) -> OperationVolume {
+pub(super) fn volume_of(set: &BackupSet, snapshot: &str) -> OperationVolume {
     OperationVolume {
         name: set.name.clone(),
         owner: set.owner.clone(),

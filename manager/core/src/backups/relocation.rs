@@ -117,9 +117,11 @@ pub(super) fn check(state: &State, operation: &Operation, now: Timestamp) -> Res
     let (source, target) = (operation.source, operation.target);
     check_node(state, target)?;
     if let Some(name) = operation.new_name() {
-        let is_taken =
-            state.volumes_named(name).next().is_some() || state.backups().sets_named(name).next().is_some();
-        return if is_taken { Err(BackupError::NameTaken(name.to_owned())) } else { Ok(()) };
+        if state.volumes_named(name).next().is_some() {
+            return Err(BackupError::NameTaken(name.to_owned()));
+        }
+        let is_reserved = state.backups().sets_named(name).any(|set| set.owner != operation.volumes[0].owner);
+        return if is_reserved { Err(BackupError::NameReserved(name.to_owned())) } else { Ok(()) };
     }
     for volume in &operation.volumes {
         check_directories(state, &volume.name, target)?;

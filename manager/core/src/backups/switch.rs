@@ -23,17 +23,24 @@ use crate::{
 };
 use proto::model::{
     MountKind, NodeId, Timestamp,
-    host_path::{contains, is_host_path},
+    host_path::{contains, is_host_path, storage_name},
     volume_backup::kept_name,
 };
 use std::collections::BTreeSet;
+
+const REPLACED: &str = "replaced";
 
 /// Returns the name of the volume that receives the data which a commit replaces; empty if there must be none.
 pub fn replaced_name(operation: &Operation, volume: &OperationVolume) -> String {
     match operation.new_name() {
         Some(_) => String::new(),
-        None => kept_name(&volume.name, "replaced", operation.started_at),
+        None => kept_name(&volume.name, REPLACED, operation.started_at),
     }
+}
+
+/// Returns what precedes the time in each [replaced name](replaced_name) of a volume.
+pub(super) fn replaced_prefix(name: &str) -> String {
+    format!("{}.{REPLACED}-", storage_name(name))
 }
 
 /// Returns the host directory that the services' mounts of a volume bind on a node.

@@ -31,6 +31,8 @@ fn a_volume_is_backed_up_restored_and_moved() -> Result<()> {
     ensure!(app.sh("cat note")? == "first");
     ensure!(app.sh(METADATA)? == metadata);
     app.await_copy("w1", "app_data.replaced-", "third")?;
+    shoal(&cluster, "volume restore --undo app_data")?;
+    ensure!(app.sh("cat note")? == "third" && app.sh(METADATA)? == metadata);
 
     let dumped = dump(&app)?;
     app.expect_snapshots(&[&dumped, &stopped, &scheduled])?;

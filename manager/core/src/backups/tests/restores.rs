@@ -1,8 +1,8 @@
 //! Which snapshot a restore takes, and what it warns about.
 
 use super::*;
-use crate::{backups::retention::DAY, requests::data};
-use proto::model::BackupMode;
+use crate::{backups::retention::DAY, requests::data, state::records::volumes::Owner};
+use proto::model::{BackupMode, Id};
 
 impl Cluster {
     /// Takes tomorrow's scheduled snapshot, and returns its ID.
@@ -93,4 +93,52 @@ fn a_restored_state_is_outdated_until_its_next_snapshot() {
     assert!(is_outdated(&cluster));
     cluster.take_snapshot();
     assert!(!is_outdated(&cluster));
+}
+
+#[test]
+fn an_undo_copies_what_the_last_restore_replaced() {
+    let mut cluster = Cluster::with(db());
+    let undo = || Kind::Restore(request::Restore { undo: true, ..Default::default() });
+    cluster.take_snapshot();
+    assert_eq!(cluster.start(undo()), Err(BackupError::NothingReplaced(DATA.into())));
+    let mut kept = None;
+    for kind in [restore_on(""), undo(), undo()] {
+        let started = cluster.start(kind).unwrap();
+        let operation = cluster.operation(started);
+        assert_eq!(operation.volumes[0].from_volume, kept);
+        for phase in [Phase::Running, Phase::Stopping, Phase::Switching] {
+            cluster.advance(started, phase).unwrap();
+            cluster.harness.run_for(MINUTE);
+        }
+        kept = Some(replaced_name(&operation, &operation.volumes[0]));
+        cluster
+            .harness
+            .apply(&switch(&cluster.harness.state, started, kept.as_slice(), cluster.harness.now).unwrap());
+    }
+}
+
+#[test]
+fn a_copy_for_another_stack_may_take_the_name_of_its_removed_volume() {
+    let mut cluster = Cluster::with(db());
+    cluster.take_snapshot();
+    let owner = Owner::Stack("staging".into());
+    let removed = BackupSet {
+        id: Id::from_bits(99),
+        version: 0,
+        name: "staging_data".into(),
+        owner: owner.clone(),
+        ..cluster.set()
+    };
+    cluster.harness.apply(&transaction(vec![BackupChange::PutSet(Box::new(removed))]));
+    let copy = |stack: &str| {
+        Kind::Restore(request::Restore {
+            new_name: "staging_data".into(),
+            stack: stack.into(),
+            ..Default::default()
+        })
+    };
+    assert_eq!(cluster.start(copy("")), Err(BackupError::NameReserved("staging_data".into())));
+    let started = cluster.start(copy("staging")).unwrap();
+    cluster.complete(started);
+    assert_eq!(cluster.harness.state.volume("staging_data", id(1)).unwrap().owner, owner);
 }

@@ -1,9 +1,10 @@
 //! Staging directories, which hold an operation's data until it is committed or discarded.
 
 use super::{
-    Result, VolumeCopies, VolumeStepError, create_dir, disk_error, entries, remove_durably, sync_entry,
+    MIRROR_STATE, Result, StepContext, VolumeCopies, VolumeStepError, create_dir, disk_error, entries,
+    error::mirror_error, remove_durably, size, sync_entry,
 };
-use crate::storage::volumes::{DATA, Volumes, host_directories::directory_name};
+use crate::storage::volumes::{DATA, Volumes, host_directories::directory_name, sync};
 use proto::error_chain::Chain;
 use std::{
     fs::{self, File},
@@ -11,7 +12,10 @@ use std::{
     time::{Duration, SystemTime},
 };
 use tracing::warn;
-use worker_files::remove_tree;
+use worker_files::{
+    mirror::{Mirror, Pass, Totals},
+    remove_tree,
+};
 
 const STAGING: &str = ".staging";
 pub(super) const COMPLETE: &str = "complete";
@@ -33,6 +37,27 @@ impl VolumeCopies {
         self.check_space(name, 0)?;
         create_dir(&data, 0o700)?;
         Ok(Some(data))
+    }
+
+    /// Stages a copy of the unused volume `from` as the data of another.
+    pub fn stage_copy(&self, step: &StepContext, from: &str, name: &str) -> Result<()> {
+        let source = self.data(from)?;
+        let Some(data) = self.begin_restore(&step.operation, name)? else { return Ok(()) };
+        let (state, total_bytes) = (data.with_file_name(MIRROR_STATE), size(&source)?);
+        let copy = || {
+            self.check_space(name, total_bytes)?;
+            remove_tree(&state).map_err(disk_error(&state))?;
+            let is_cancelled = || step.cancel.is_cancelled();
+            let progress = |totals: Totals| (step.progress)(totals.size_bytes, total_bytes);
+            let pass =
+                Pass { is_live: false, deadline: None, is_cancelled: &is_cancelled, progress: &progress };
+            Mirror::default()
+                .pass(&source, &data, &state, &pass)
+                .map_err(|error| mirror_error(from, error))?;
+            sync(&data).map_err(disk_error(&data))?;
+            self.complete_staging(&step.operation, name)
+        };
+        copy().inspect_err(|_| self.abort_staging(&step.operation, name))
     }
 
     /// Allows the commit of a staging directory whose data is consistent and synced.
