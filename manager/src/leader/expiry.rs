@@ -6,6 +6,7 @@ use crate::{
     dispatcher::VolumeRefresh,
 };
 use manager_core::{
+    backups,
     requests::{person, ttl},
     stacks::volumes_to_remove,
     volumes,
@@ -90,7 +91,9 @@ async fn clean_up(refresh: &VolumeRefresh, stack: &Stack, clock: Clock) -> Resul
                 .await
                 .is_ok_and(|result| result.is_removed);
         if is_gone {
-            refresh.store.propose(volumes::forget(&state, &copy.name, copy.node)).await?;
+            let mut removal = backups::expire_with(&refresh.store.latest(), stack, copy);
+            removal.changes.extend(volumes::forget(&state, &copy.name, copy.node).changes);
+            refresh.store.propose(removal).await?;
             info!(stack = %stack.spec.name, volume = %copy.name, node = %copy.node, "volume of expired stack removed");
         } else {
             failed.push(format!("{} on {}", copy.name, copy.hostname));

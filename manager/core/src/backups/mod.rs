@@ -64,7 +64,7 @@ pub use phases::{
 pub use plan::{Planned, start};
 pub use policy::{declare_policies, moves_with_node, policy_of, set_policy};
 pub use repositories::{destinations, maintainable, sources, update_set};
-pub use retention::expired;
+pub use retention::{expire_with, expired};
 pub use runners::runners;
 pub use schedule::{Due, check_part, next_due};
 pub use select::{find_operation, find_snapshot, outdated_sets};

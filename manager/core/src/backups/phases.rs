@@ -209,7 +209,12 @@ fn record_outcome(
                     }
                 }
             }
-            OperationKind::Verify | OperationKind::Maintenance => {
+            OperationKind::Remove { all: true, .. } if error.is_none() => {
+                changes.push(BackupChange::RemoveSet(set.id));
+                continue;
+            }
+            OperationKind::Remove { .. } if !operation.is_scheduled => continue,
+            OperationKind::Verify | OperationKind::Maintenance | OperationKind::Remove { .. } => {
                 set.maintenance_error = error.cloned();
                 let is_counted = error.is_some() && state.has_level(STORAGE_LEVEL);
                 set.maintenance_failures =
@@ -218,11 +223,7 @@ fn record_outcome(
                     set.verified_at = Some(now);
                 }
             }
-            OperationKind::Remove { all: true, .. } if error.is_none() => {
-                changes.push(BackupChange::RemoveSet(set.id));
-                continue;
-            }
-            OperationKind::Remove { .. } | OperationKind::Restore { .. } | OperationKind::Move => continue,
+            OperationKind::Restore { .. } | OperationKind::Move => continue,
         }
         changes.push(BackupChange::PutSet(Box::new(set)));
     }

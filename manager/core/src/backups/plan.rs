@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     queries::{
-        backups::{Busy, set_of},
+        backups::{Busy, copy_of, set_of},
         find,
         host_directories::root_of,
     },
@@ -209,6 +209,7 @@ impl<'a> Planner<'a> {
             let mut set =
                 known.unwrap_or_else(|| BackupSet::new(Id::from_bits(self.ids.next_bits()), copy, self.now));
             (set.node, set.hostname, set.attempted_at) = (copy.node, copy.hostname.clone(), Some(self.now));
+            set.is_expired = false;
             operation.volumes.push(volume_of(&set, &operation.id.short(SNAPSHOT_ID_CHARS)));
             self.changes.push(BackupChange::PutSet(Box::new(set)));
             if mode == BackupMode::Stop {
@@ -281,11 +282,24 @@ impl<'a> Planner<'a> {
         ))
     }
 
+    /// Plans the maintenance of a set, or its removal if it has expired.
     pub fn maintenance(&mut self, set: &BackupSet) -> Operation {
         self.changes
             .push(BackupChange::PutSet(Box::new(BackupSet { maintained_at: Some(self.now), ..set.clone() })));
-        self.operation(OperationKind::Maintenance, vec![volume_of(set, "")], set.node)
+        let kind = if is_removable(self.state, set) {
+            OperationKind::Remove { snapshots: Vec::new(), all: true }
+        } else {
+            OperationKind::Maintenance
+        };
+        self.operation(kind, vec![volume_of(set, "")], set.node)
     }
+}
+
+/// Returns whether a set has expired, no volume has taken its name since, and all of its repositories can be deleted now.
+pub(super) fn is_removable(state: &State, set: &BackupSet) -> bool {
+    set.is_expired
+        && copy_of(state, set).is_none()
+        && maintainable(state, set).len() == set.repositories.len()
 }
 
 pub(super) fn volume_of(set: &BackupSet, snapshot: &str) -> OperationVolume {

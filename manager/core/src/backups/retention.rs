@@ -3,12 +3,18 @@
 //! Within a policy's `keep`, a repository retains the newest snapshot of each hour for a day, of each day for a year, and of each
 //! week after that. The newest three never expire, nor does the last one from before a loss of data.
 
-use super::{destinations, policy_of, repositories::is_reachable};
-use crate::state::{
-    State,
-    records::backups::{BackupSet, Location, Snapshot},
+use super::{destinations, policy_of, repositories::is_reachable, update_set};
+use crate::{
+    queries::backups::set_of,
+    state::{
+        State, Transaction,
+        records::{
+            backups::{BackupSet, Location, Snapshot},
+            volumes::VolumeRecord,
+        },
+    },
 };
-use proto::model::{BackupMode, BackupPolicy, Timestamp};
+use proto::model::{BackupMode, BackupPolicy, Stack, Timestamp, cluster::STORAGE_LEVEL};
 use std::{collections::BTreeSet, time::Duration};
 
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
@@ -36,6 +42,14 @@ pub(super) fn retained<'a>(state: &State, set: &'a BackupSet, now: Timestamp) ->
         schedule_of(state, set).map(|policy| expired_among(state, set, policy, now, &is_good, &is_good));
     let expired = expired.unwrap_or_default();
     set.snapshots.iter().filter(|it| is_good(it) && !expired.contains(&it.id)).collect()
+}
+
+/// Marks the snapshots of an expired stack's volume for removal, unless they began before the stack. It must precede the removal of
+/// the volume's record.
+pub fn expire_with(state: &State, stack: &Stack, copy: &VolumeRecord) -> Transaction {
+    let set = set_of(state, copy)
+        .filter(|set| set.created_at >= stack.created_at && state.has_level(STORAGE_LEVEL));
+    set.map(|set| update_set(state, set.id, |set| set.is_expired = true)).unwrap_or_default()
 }
 
 /// Returns a set's policy, if it has a schedule. Nothing expires without one.

@@ -4,7 +4,7 @@ use super::{
     concurrency::{NEVER, admits_maintenance, snapshot_start},
     expired, maintainable, missing_copies,
     mounts::mounters,
-    plan::{Planner, captured_with},
+    plan::{Planner, captured_with, is_removable},
     policy_of, replaceable,
     retention::{DAY, HOUR},
     select::check_node,
@@ -24,7 +24,7 @@ use std::time::Duration;
 
 /// The delay before a failed snapshot or maintenance is retried. It doubles with each failure, up to the next scheduled time.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
-/// The time between two runs of maintenance that succeed but leave copies to make.
+/// The time between two runs of maintenance that succeed but leave work.
 const REPAIR_DELAY: Duration = Duration::from_secs(2);
 /// How many expired snapshots a repository collects before maintenance runs early.
 const EXPIRED_MAX: usize = 48;
@@ -136,7 +136,9 @@ fn maintenance_due(state: &State, set: &BackupSet, now: Timestamp) -> Option<Tim
                 proto::backoff::delay(RETRY_DELAY, max, retries)
             })
         }
-        _ if lacks_copies() || !replaceable(state, set).is_empty() => REPAIR_DELAY,
+        _ if is_removable(state, set) || lacks_copies() || !replaceable(state, set).is_empty() => {
+            REPAIR_DELAY
+        }
         0 => DAY,
         EXPIRED_MAX.. => RETRY_DELAY,
         _ => policy_of(state, &set.name, set.node)

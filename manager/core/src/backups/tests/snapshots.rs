@@ -6,7 +6,7 @@ use crate::{
     state::records::backups::{Location, StoredPolicy},
     testing::stack,
 };
-use proto::model::{BackupPolicy, Timestamp};
+use proto::model::{BackupPolicy, Stack, Timestamp};
 use std::collections::BTreeMap;
 
 #[test]
@@ -165,4 +165,29 @@ fn a_keep_below_the_interval_is_rejected_and_a_stored_one_expires_nothing() {
     (0..5).for_each(|_| cluster.take_snapshot());
     let (state, set) = (&cluster.harness.state, cluster.set());
     assert_eq!(expired(state, &set, destinations(state, &set)[0], cluster.harness.now + DAY), [""; 0]);
+}
+
+#[test]
+fn snapshots_expire_with_their_stack_unless_they_are_older() {
+    for (is_older, kind) in [(false, Some("remove")), (true, None)] {
+        let mut cluster = Cluster::with(db());
+        cluster.take_snapshot();
+        cluster.harness.remove(cluster.db);
+        cluster.harness.settle();
+        cluster
+            .harness
+            .release(stack("preview").service(service("preview_web")), Default::default(), Default::default())
+            .unwrap();
+        let state = &cluster.harness.state;
+        let created_at = cluster.set().created_at + MINUTE * u32::from(is_older);
+        let preview = Stack { created_at, ..Stack::clone(state.stacks().next().unwrap()) };
+        let mut removal = expire_with(state, &preview, state.volume(DATA, id(1)).unwrap());
+        removal.changes.extend(crate::volumes::forget(state, DATA, id(1)).changes);
+        cluster.harness.apply(&removal);
+        cluster.harness.now = cluster.harness.now + MINUTE;
+        let started = cluster.start_due();
+        assert_eq!(started.map(|id| cluster.operation(id).kind.name()), kind);
+        started.into_iter().for_each(|id| cluster.finish(id, None));
+        assert_eq!(cluster.harness.state.backups().sets.len(), usize::from(is_older));
+    }
 }
