@@ -280,6 +280,9 @@ pub struct RmArgs {
     /// Also remove the stack's volumes and their data on all nodes, except external ones
     #[arg(short, long)]
     pub volumes: bool,
+    /// With --volumes, also remove the snapshots of the stack's volumes from all nodes and the bucket
+    #[arg(long, requires = "volumes")]
+    pub snapshots: bool,
     /// Skip the confirmation prompt of --volumes
     #[arg(short, long, requires = "volumes")]
     pub force: bool,

@@ -14,13 +14,14 @@ const LOOKS_IN_SILENCE: u32 = 25;
 /// Removes stacks, and waits until nothing is left of them.
 pub async fn run(session: &Session, args: RmArgs) -> Result<(), CliError> {
     let client = session.client().await?;
-    let volumes = if args.volumes { rm_volumes::confirm(session, &client, &args).await? } else { Vec::new() };
+    let data =
+        if args.volumes { rm_volumes::confirm(session, &client, &args).await? } else { Default::default() };
     let mut refusals = Refusals::default();
     let mut removed: Vec<RemoveStackResponse> = Vec::new();
     for stack in args.stacks {
-        let has_volumes = volumes.iter().any(|copy| copy.stack == stack);
+        let has_data = data.has(&stack);
         let answer = client.control().remove_stack(RemoveStackRequest { stack }).await;
-        if has_volumes && answer.as_ref().is_err_and(|status| status.code() == Code::NotFound) {
+        if has_data && answer.as_ref().is_err_and(|status| status.code() == Code::NotFound) {
             continue;
         }
         let Some(answer) = refusals.take(answer.map_err(CliError::cluster))? else { continue };
@@ -50,7 +51,7 @@ pub async fn run(session: &Session, args: RmArgs) -> Result<(), CliError> {
             }
         }
     }
-    rm_volumes::remove(session, &client, volumes, &mut refusals).await?;
+    rm_volumes::remove(session, &client, data, &mut refusals).await?;
     refusals.finish()
 }
 

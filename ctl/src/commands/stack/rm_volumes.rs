@@ -1,10 +1,14 @@
-//! The volumes of `stack rm --volumes`.
+//! The volumes and snapshots of `stack rm --volumes`.
 
 use super::Session;
 use crate::{
     args::stack::RmArgs,
     client::Client,
-    commands::{cluster_volumes, confirmation, several::Refusals, volume_backups},
+    commands::{
+        cluster_volumes, confirmation, retry,
+        several::Refusals,
+        volume_backups::{self, operation::Operations},
+    },
     error::CliError,
     output::{
         cluster_volumes::{LISTING, row},
@@ -14,16 +18,31 @@ use crate::{
 };
 use proto::{
     model::{Problems, host_path::is_host_path},
-    wire::{ClusterVolume, GetStackRequest, ListClusterVolumesRequest, RemoveClusterVolumeRequest},
+    wire::{
+        ClusterVolume, GetStackRequest, ListClusterVolumesRequest, RemoveClusterVolumeRequest,
+        VolumeBackupStatus,
+        start_volume_operation_request::{Kind, Remove},
+    },
 };
 use tonic::Code;
 
-/// Returns the volumes that go with the stacks, once the user has agreed to lose them.
-pub async fn confirm(
-    session: &Session,
-    client: &Client,
-    args: &RmArgs,
-) -> Result<Vec<ClusterVolume>, CliError> {
+/// The data that is removed with stacks.
+#[derive(Default)]
+pub struct StackData {
+    volumes: Vec<ClusterVolume>,
+    /// The volumes whose snapshots are removed, including those that are already gone.
+    backups: Vec<VolumeBackupStatus>,
+}
+
+impl StackData {
+    /// Returns whether a stack has any.
+    pub fn has(&self, stack: &str) -> bool {
+        self.volumes.iter().any(|it| it.stack == stack) || self.backups.iter().any(|it| it.stack == stack)
+    }
+}
+
+/// Returns the data that goes with the stacks, once the user has agreed to lose it.
+pub async fn confirm(session: &Session, client: &Client, args: &RmArgs) -> Result<StackData, CliError> {
     let mut problems = Problems::default();
     if args.detach {
         problems.add("--detach", "--volumes must wait for the tasks to stop: omit one of the two options");
@@ -48,18 +67,67 @@ pub async fn confirm(
              shoal volume rm --node {node} {name}"
         ));
     }
-    if !args.force && !defined.is_empty() {
-        let backups = volume_backups::overview(client).await.map_err(CliError::cluster)?;
-        let rows = defined.iter().map(|copy| row(copy, &backups)).collect();
+    let overview = volume_backups::overview(client).await.map_err(CliError::cluster)?;
+    let mut backups = overview.volumes.clone();
+    backups.retain(|it| {
+        let is_defined = defined.iter().any(|copy| copy.name() == it.name && copy.node_id == it.node_id);
+        let was_defined = it.is_removed && it.name.starts_with(&format!("{}_", it.stack));
+        stacks.contains(&it.stack)
+            && (is_defined || was_defined)
+            && (args.snapshots || !it.repository.is_empty())
+    });
+    let names = Vec::from_iter(backups.iter().map(|it| it.name.as_str())).join(", ");
+    if !args.snapshots && !backups.is_empty() {
+        session.printer.note(&format!("Keeping the snapshots of {names}; to remove them, add --snapshots"));
+        backups.clear();
+    }
+    if !(args.force || defined.is_empty() && backups.is_empty()) {
+        let rows = defined.iter().map(|copy| row(copy, &overview)).collect();
         let table = render(&LISTING, &Format::choose(&LISTING, None, false), rows)?;
-        let subject = format!(" these volumes and all their data:\n{}", table.trim_end());
+        let snapshots = if backups.is_empty() { String::new() } else { format!("all snapshots of {names}") };
+        let subject = match (defined.is_empty(), backups.is_empty()) {
+            (true, _) => format!(" {snapshots}."),
+            (false, true) => format!(" these volumes and all their data:\n{}", table.trim_end()),
+            (false, false) => {
+                format!(" {snapshots}, and these volumes and all their data:\n{}", table.trim_end())
+            }
+        };
         confirmation::ask(&session.printer, &confirmation::prune_question(&subject, &[]))?;
     }
-    Ok(defined)
+    Ok(StackData { volumes: defined, backups })
 }
 
-/// Removes the confirmed volumes, except those of a stack whose removal failed or that was deployed again.
+/// Removes the confirmed data, except that of a stack whose removal failed or that was deployed again.
 pub async fn remove(
+    session: &Session,
+    client: &Client,
+    data: StackData,
+    refusals: &mut Refusals,
+) -> Result<(), CliError> {
+    remove_volumes(session, client, data.volumes, refusals).await?;
+    if data.backups.is_empty() {
+        return Ok(());
+    }
+    let mut operations = Operations::connect(session).await?;
+    // The snapshots of a volume that has stayed are still needed.
+    for volume in volume_backups::overview(client).await.map_err(CliError::cluster)?.volumes {
+        let is_confirmed = data
+            .backups
+            .iter()
+            .any(|it| (&it.name, &it.node_id, &it.stack) == (&volume.name, &volume.node_id, &volume.stack));
+        if is_confirmed
+            && volume.is_removed
+            && existing_name(client, &volume.stack).await?.as_ref() != Some(&volume.stack)
+        {
+            session.printer.line(&format!("Removing the snapshots of volume {}", volume.name))?;
+            let all = Kind::Remove(Remove { snapshots: Vec::new(), all: true });
+            refusals.take(operations.run(&volume.name, Some(volume.node_id), all).await)?;
+        }
+    }
+    Ok(())
+}
+
+async fn remove_volumes(
     session: &Session,
     client: &Client,
     volumes: Vec<ClusterVolume>,
@@ -72,6 +140,14 @@ pub async fn remove(
             continue;
         }
         session.printer.line(&format!("Removing volume {name} on node {}", copy.hostname))?;
+        // A running snapshot would make the removal fail. It ends by itself, since the tasks have stopped.
+        retry::until_over(session, &mut client.clone(), async |client: &Client| {
+            let mut operations = volume_backups::overview(client).await?.operations.into_iter();
+            Ok(operations
+                .all(|it| it.is_finished || it.kind != "snapshot" || !it.volumes.contains(&name))
+                .then_some(()))
+        })
+        .await?;
         let request = RemoveClusterVolumeRequest { name, node: copy.node_id, force: false };
         refusals.take(client.inventory().remove_cluster_volume(request).await.map_err(CliError::cluster))?;
     }

@@ -47,7 +47,7 @@ fn a_volume_is_backed_up_restored_and_moved() -> Result<()> {
     shoal(&cluster, "volume snapshot verify app_data")?;
     let repository = app.repository("m1")?;
     ensure!(repository.exists());
-    shoal(&cluster, "volume snapshot rm --all app_data")?;
+    shoal(&cluster, "stack rm --volumes --snapshots --force app")?;
     ensure!(!repository.exists() && shoal(&cluster, "volume snapshot ls -q")?.is_empty());
     cluster.finish()
 }
