@@ -125,10 +125,10 @@ pub(crate) fn check(
     }
     let has_data = relevant(listed).next().is_some() || listed.writable_binds > 0;
     (has_data || !listed.target_url.is_empty() || !problems.is_empty())
-        .then(|| Check::new(summary(listed), problems))
+        .then(|| Check::new(summary(listed, nodes), problems))
 }
 
-fn summary(listed: &ListVolumeBackupsResponse) -> String {
+fn summary(listed: &ListVolumeBackupsResponse, nodes: &[Node]) -> String {
     let backed_up = relevant(listed).filter(|volume| !volume.snapshots.is_empty()).count();
     let mut summary = format!("{backed_up} of {} volumes backed up", relevant(listed).count());
     let volumes =
@@ -152,6 +152,11 @@ fn summary(listed: &ListVolumeBackupsResponse) -> String {
         );
     }
     match listed.cluster_backup_at {
+        _ if listed.target_url.is_empty()
+            && nodes.iter().filter(|node| node.manager.is_some()).count() == 1 =>
+        {
+            format!("{summary}; no bucket, so only one manager has the cluster state")
+        }
         _ if listed.target_url.is_empty() => format!("{summary}; no bucket"),
         Some(at) => format!("{summary}; cluster state copied {}", times::ago(at, listed.now).to_lowercase()),
         None => format!("{summary}; cluster state not copied yet"),

@@ -273,6 +273,20 @@ Backups       ok       1 of 2 volumes backed up; 1 volume and 2 host paths unpro
 }
 
 #[test]
+fn a_single_copy_of_the_state_and_a_short_keep_are_noted_but_are_no_problems() {
+    let policy =
+        Some(proto::wire::BackupPolicy { cron: "@daily".into(), keep_ms: 360_000, ..Default::default() });
+    let mut observed =
+        Observed { backups: backups_of(vec![VolumeBackupStatus { policy, ..database() }]), ..healthy() };
+    observed.nodes.drain(1..3);
+    let backups =
+        Status::of(&observed, NOW_MS).health_checks().into_iter().find(|it| it.title == "Backups").unwrap();
+    let expected = "1 of 1 volumes backed up; no snapshot of db expires until its `keep` covers the schedule's interval; no bucket, \
+                    so only one manager has the cluster state";
+    assert_eq!((backups.summary.as_str(), backups.problems.len()), (expected, 0));
+}
+
+#[test]
 fn a_missing_copy_is_a_problem_without_an_alert_and_a_loss_is_an_alert_without_a_problem() {
     let of = |volume| Status::of(&Observed { backups: backups_of(vec![volume]), ..healthy() }, NOW_MS);
     let copying =

@@ -25,6 +25,7 @@ mod rm_volumes;
 mod rollback;
 mod services;
 mod takeover;
+mod unprotected;
 
 pub use pasted::PastedStacks;
 pub use takeover::TakeoverError;

@@ -109,6 +109,7 @@ pub fn set_policy(
     let mut warnings = Vec::from_iter(
         policy.as_ref().filter(|it| it.cron.is_some()).and_then(|it| placement_warning(state, it)),
     );
+    warnings.extend(key_reminder(state, policy.iter()));
     if volume.is_empty() {
         if user.is_some_and(|user| user.level < UserRole::Admin || !user.stacks.is_empty()) {
             return Err(BackupError::DefaultDenied);
@@ -220,6 +221,9 @@ pub fn declare_policies(
         let policy = Some(stored(state, known, policy.clone(), Some(stack), now));
         changes.push(BackupChange::SetPolicy { volume: Some(volume.clone()), policy });
     }
+    if !changes.is_empty() {
+        warnings.extend(key_reminder(state, policies.values()));
+    }
     for (volume, known) in stored_policies {
         // A deployment of a part of the stack must not end the backups of the rest.
         let is_omitted =
@@ -250,6 +254,17 @@ fn stored(
         stack: stack.map(str::to_owned),
         since,
         covers_all_storage: state.has_level(STORAGE_LEVEL),
+    })
+}
+
+/// Returns a warning if one of some new policies is the cluster's first schedule.
+fn key_reminder<'a>(state: &State, mut new: impl Iterator<Item = &'a BackupPolicy>) -> Option<String> {
+    let backups = state.backups();
+    let mut known = backups.policies.values().map(|it| &**it).chain(&backups.default_policy);
+    (new.any(|it| it.cron.is_some()) && known.all(|it| it.policy.cron.is_none())).then(|| {
+        "if the managers are lost, snapshots can be restored only with the backup key: store the output of `shoal swarm \
+         backup key` outside the cluster"
+            .to_owned()
     })
 }
 

@@ -191,3 +191,20 @@ fn snapshots_expire_with_their_stack_unless_they_are_older() {
         assert_eq!(cluster.harness.state.backups().sets.len(), usize::from(is_older));
     }
 }
+
+#[test]
+fn only_the_first_schedule_asks_to_save_the_key() {
+    let mut cluster = Cluster::with(db());
+    for (volume, policy, asks) in [(DATA, "off", false), (DATA, "@daily", true), ("", "@hourly", false)] {
+        let (set, warnings) = set_policy(
+            &cluster.harness.state,
+            None,
+            volume,
+            Some(policy.parse().unwrap()),
+            cluster.harness.now,
+        )
+        .unwrap();
+        assert_eq!(warnings.iter().any(|it| it.contains("shoal swarm backup key")), asks, "{policy}");
+        cluster.harness.apply(&set);
+    }
+}
