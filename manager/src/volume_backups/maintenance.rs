@@ -182,7 +182,12 @@ impl Driver<'_> {
     }
 
     /// Deletes a holder's repository, or all snapshots of the bucket's.
-    async fn delete(&self, set: &BackupSet, location: Location, generation: usize) -> Result<(), Status> {
+    pub(super) async fn delete(
+        &self,
+        set: &BackupSet,
+        location: Location,
+        generation: usize,
+    ) -> Result<(), Status> {
         let path = set.repository_path(generation);
         if let Location::Node(holder) = location {
             return self.leader.steps.delete_repository(holder, path).await;

@@ -19,7 +19,7 @@ use manager_core::{
     },
 };
 use proto::{
-    model::{BackupMode, NodeId},
+    model::{BackupMode, NodeId, cluster::STORAGE_LEVEL},
     wire::{
         self, ResticSnapshot, VolumeStepResult,
         repository_step::{Kind as Action, Replicate},
@@ -54,12 +54,6 @@ impl Driver<'_> {
         self.leader.commit(&|state| Ok(ensure_key(state, self.leader.clock))).await?;
         let probed = self.probe_source().await?;
         checks::restic(&hostname(&self.state(), source), &probed)?;
-        // The schedule leaves this to maintenance, which backs off.
-        if phase == Phase::Queued && !self.operation.is_scheduled {
-            for volume in &self.operation.volumes {
-                Box::pin(self.replace_damaged(volume)).await?;
-            }
-        }
 
         let captured = if phase < Phase::Storing { self.capture(mode).await } else { Ok(0) };
         let created_at = if phase < Phase::Storing { Clock::wall() } else { self.operation.phase_since };
@@ -79,6 +73,10 @@ impl Driver<'_> {
         }
         let mut stored = Vec::new();
         for volume in &self.operation.volumes {
+            // The schedule leaves this to maintenance, which backs off.
+            if !self.operation.is_scheduled {
+                Box::pin(self.replace_damaged(volume)).await?;
+            }
             let (set, snapshot) =
                 (self.set(volume)?, Snapshot { id: volume.snapshot.clone(), ..snapshot.clone() });
             if let Some(first) = self.store(&set, snapshot, &probed).await {
@@ -128,9 +126,13 @@ impl Driver<'_> {
     async fn store(&self, set: &BackupSet, snapshot: Snapshot, probed: &VolumeStepResult) -> Option<Stored> {
         let mut remaining = backups::destinations(&self.state(), set);
         // A snapshot could reuse a damaged pack there.
+        let has_replacements = self.state().has_level(STORAGE_LEVEL);
         for location in remaining.extract_if(.., |location| set.is_damaged(*location)) {
-            let status =
-                Status::data_loss("its repository is damaged, and gets the snapshot once it is replaced");
+            let status = Status::data_loss(if has_replacements {
+                "its repository is damaged, and gets the snapshot once it is replaced"
+            } else {
+                "its repository is damaged, and is replaced once the upgrade of the cluster is finalized"
+            });
             self.pending().errors.push(self.failure("back up", set, location, &status));
         }
         if let Some(known) = set.snapshot(&snapshot.id)

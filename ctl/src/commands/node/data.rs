@@ -38,10 +38,10 @@ pub async fn warning(client: &Client, node: &str, departure: Departure) -> Resul
 
 /// Names the snapshots that only one node holds.
 pub fn describe_snapshots(node: &str, snapshots: &[NodeSnapshots]) -> Option<String> {
+    let held = snapshots.iter().filter(|it| it.count > 0);
     let counts =
-        snapshots.iter().map(|it| format!("{} of {}", counted(it.count as usize, "snapshot"), it.volume));
-    (!snapshots.is_empty())
-        .then(|| format!("node {node} has the only copy of {}", Vec::from_iter(counts).join(", ")))
+        Vec::from_iter(held.map(|it| format!("{} of {}", counted(it.count as usize, "snapshot"), it.volume)));
+    (!counts.is_empty()).then(|| format!("node {node} has the only copy of {}", counts.join(", ")))
 }
 
 /// Whether a service needs the data, and `--move-volumes` moves it.

@@ -119,15 +119,16 @@ async fn wait_for_snapshots(session: &Session, mut client: Client, node: &str) -
             }
         })
         .await?;
-        let Some(remaining) = data::describe_snapshots(node, &snapshots) else { return Ok(()) };
         if !snapshots.iter().any(|it| it.is_copying) {
-            session.printer.warning(&format!(
-                "{remaining}: before you remove it, add a node or a bucket, and check 'shoal status'"
-            ));
+            if let Some(remaining) = data::describe_snapshots(node, &snapshots) {
+                session.printer.warning(&format!(
+                    "{remaining}: before you remove it, add a node or a bucket, and check 'shoal status'"
+                ));
+            }
             return Ok(());
         }
         if !std::mem::replace(&mut is_announced, true) {
-            session.printer.note(&format!("Copying the snapshots that only node {node} has"));
+            session.printer.note(&format!("Copying snapshots from node {node}"));
         }
         tokio::time::sleep(SNAPSHOT_POLL_INTERVAL).await;
     }

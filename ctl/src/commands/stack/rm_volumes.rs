@@ -111,10 +111,7 @@ pub async fn remove(
     let mut operations = Operations::connect(session).await?;
     // The snapshots of a volume that has stayed are still needed.
     for volume in volume_backups::overview(client).await.map_err(CliError::cluster)?.volumes {
-        let is_confirmed = data
-            .backups
-            .iter()
-            .any(|it| (&it.name, &it.node_id, &it.stack) == (&volume.name, &volume.node_id, &volume.stack));
+        let is_confirmed = data.backups.iter().any(|it| it.name == volume.name && it.stack == volume.stack);
         if is_confirmed
             && volume.is_removed
             && existing_name(client, &volume.stack).await?.as_ref() != Some(&volume.stack)

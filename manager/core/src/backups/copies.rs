@@ -3,7 +3,7 @@
 //! The destinations are desired state: each retained snapshot belongs in the bucket, and on as many holders as a new one would get.
 
 use super::{
-    destinations,
+    destinations, policy_of,
     repositories::{describe_location, is_reachable},
     retention::retained,
     select::is_ready,
@@ -34,7 +34,10 @@ pub struct MissingCopy<'a> {
 
 /// Returns the copies that can be made now, newest first.
 pub fn missing_copies<'a>(state: &State, set: &'a BackupSet, now: Timestamp) -> Vec<MissingCopy<'a>> {
-    let wanted = wanted(state, set);
+    if set.is_expired {
+        return Vec::new();
+    }
+    let (wanted, has_policy) = (wanted(state, set), policy_of(state, &set.name, set.node).is_some());
     let stays = |id: NodeId| {
         state.node(id).is_some_and(|node| {
             node.spec.availability != Availability::Drain
@@ -46,6 +49,11 @@ pub fn missing_copies<'a>(state: &State, set: &'a BackupSet, now: Timestamp) -> 
         // Holders come first, and reading them costs no transfer fees.
         let mut sources = snapshot.locations.iter().copied();
         let Some(from) = sources.find(|&it| !set.is_damaged(it) && is_reachable(state, it)) else { continue };
+        // A policy that ended with its stack may have asked for no holders.
+        if !has_policy && snapshot.locations.contains(&Location::Bucket) && !set.is_damaged(Location::Bucket)
+        {
+            continue;
+        }
         let targets = lacking(set, snapshot, &wanted, &stays).into_iter().filter(|&to| !set.is_damaged(to));
         missing.extend(targets.map(|to| MissingCopy { snapshot, from, to }));
     }
@@ -68,18 +76,26 @@ pub(super) fn missing_copy(state: &State, set: &BackupSet) -> Option<String> {
     Some(format!("snapshot {} is not in {} yet", newest.id, describe_location(state, location)))
 }
 
-/// Returns the volumes with retained snapshots whose only good copy is on a node.
+/// Returns the volumes with retained snapshots whose only good copy is on a node, or is yet to be made because the other holders
+/// are leaving too.
 pub fn only_copies(state: &State, node: NodeId, now: Timestamp) -> Vec<wire::NodeSnapshots> {
     let location = Location::Node(node);
+    let is_leaving =
+        |it: Location| matches!(it, Location::Node(id) if is_drained(state, id) || !is_ready(state, id));
     let mut found = Vec::new();
     for set in state.backups().sets.values().filter(|set| set.repositories.contains(&location)) {
-        let is_only =
-            |it: &Snapshot| it.locations.iter().all(|&other| other == location || set.is_damaged(other));
-        let count = retained(state, set, now).into_iter().filter(|it| is_only(it)).count();
+        let depends = |it: &Snapshot, is_void: &dyn Fn(Location) -> bool| {
+            it.locations.contains(&location)
+                && it
+                    .locations
+                    .iter()
+                    .all(|&other| other == location || set.is_damaged(other) || is_void(other))
+        };
+        let count = retained(state, set, now).into_iter().filter(|it| depends(it, &|_| false)).count();
         let is_copying = !state.backups().is_standby
             && set.maintenance_error.is_none()
-            && missing_copies(state, set, now).iter().any(|copy| is_only(copy.snapshot));
-        if count > 0 {
+            && missing_copies(state, set, now).iter().any(|copy| depends(copy.snapshot, &is_leaving));
+        if count > 0 || is_copying {
             found.push(wire::NodeSnapshots { volume: set.name.clone(), count: count as u32, is_copying });
         }
     }
@@ -87,11 +103,23 @@ pub fn only_copies(state: &State, node: NodeId, now: Timestamp) -> Vec<wire::Nod
     found
 }
 
-/// Returns the reachable destinations. With a bucket, the volume's own node only relays snapshots to it.
+fn is_drained(state: &State, node: NodeId) -> bool {
+    state.node(node).is_some_and(|node| node.spec.availability == Availability::Drain)
+}
+
+/// Returns the reachable destinations that stay. With a bucket, the volume's own node only relays snapshots to it.
 fn wanted(state: &State, set: &BackupSet) -> Vec<Location> {
     let mut wanted = destinations(state, set);
-    let has_bucket = state.backups().target.is_some();
-    wanted.retain(|&it| is_reachable(state, it) && !(has_bucket && it == Location::Node(set.node)));
+    wanted.retain(|&it| match it {
+        Location::Node(node) if node == set.node && state.backups().target.is_some() => false,
+        // Managers are often drained for good, whereas a worker is about to be removed.
+        Location::Node(node)
+            if is_drained(state, node) && state.node(node).is_some_and(|it| it.manager.is_none()) =>
+        {
+            false
+        }
+        _ => is_reachable(state, it),
+    });
     wanted
 }
 

@@ -3,7 +3,7 @@
 //! A damaged repository is only read. Its snapshots are copied into the next generation at the same location, which then takes
 //! over in one transaction. That works for any damage, with any restic, and in a bucket that forbids deletions.
 
-use super::{maintainable, retention::DAY};
+use super::{maintainable, repositories::describe_location, retention::DAY};
 use crate::state::{
     State,
     records::backups::{BackupSet, Location, Replacement},
@@ -29,10 +29,25 @@ pub fn obsolete(state: &State, set: &BackupSet, now: Timestamp) -> Vec<(Location
     let mut found = Vec::new();
     for location in maintainable(state, set) {
         let replaced = set.replacements.iter().filter(|it| it.location == location).enumerate();
-        let due = replaced.filter(|(_, it)| !it.is_deleted && now.since(it.at) >= REPLACED_KEPT);
+        let due =
+            replaced.filter(|(_, it)| !it.is_deleted && !it.has_unsaved && now.since(it.at) >= REPLACED_KEPT);
         found.extend(due.map(|(generation, _)| (location, generation)));
     }
     found
+}
+
+/// Returns when snapshots were last destroyed, and a description.
+pub(super) fn notice(state: &State, set: &BackupSet) -> Option<(Timestamp, String)> {
+    let (at, count) = set.destroyed?;
+    let mut message = format!("{count} of its snapshots had no intact copy, and cannot be restored");
+    if let Some(Replacement { location, .. }) =
+        set.replacements.last().filter(|it| it.has_unsaved && it.at == at)
+    {
+        let (place, path) =
+            (describe_location(state, *location), set.repository_path(set.generation(*location) - 1));
+        message += &format!("; restic may recover files from {path}, which {place} keeps");
+    }
+    Some((at, message))
 }
 
 impl BackupSet {
@@ -45,10 +60,12 @@ impl BackupSet {
         now: Timestamp,
     ) {
         if self.generation(location) == generation {
-            self.replacements.push(Replacement { location, at: now, is_deleted: false });
+            let known = Vec::from_iter(self.snapshots.iter().map(|it| it.id.clone()));
             self.record_check(location, None);
             self.record_destroyed(location, listed, &[], now);
             self.reconcile(location, listed);
+            let has_unsaved = known.iter().any(|id| self.snapshot(id).is_none());
+            self.replacements.push(Replacement { location, at: now, has_unsaved, is_deleted: false });
         }
     }
 

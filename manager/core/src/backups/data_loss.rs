@@ -17,21 +17,20 @@ impl BackupSet {
         let Some(newest) = self.snapshots.first() else { return };
         // A dump and the files have unrelated sizes.
         let is_alike = |it: &&Snapshot| (it.mode == BackupMode::Dump) == (newest.mode == BackupMode::Dump);
-        if let Some(before) = self.before_loss() {
-            if is_alike(&before) && (1..newest.size_bytes).contains(&before.size_bytes) {
+        let earlier = Vec::from_iter(self.snapshots.iter().skip(1).filter(is_alike).take(2));
+        let before = self.before_loss();
+        let size_min = SHRINK_BYTES_MIN.max(newest.size_bytes.saturating_mul(SHRINK_FACTOR));
+        let Some(id) = earlier.first().filter(|it| it.size_bytes >= size_min).map(|it| it.id.clone()) else {
+            if before.is_none_or(|it| is_alike(&it) && (1..newest.size_bytes).contains(&it.size_bytes)) {
                 self.loss = None;
             }
             return;
+        };
+        // A deletion that spans two snapshots is one loss.
+        if before.is_none_or(|it| !earlier.contains(&it)) {
+            self.loss = Some(DataLoss { snapshot: id.clone(), detected_at: Some(now) });
         }
-        let previous = self.snapshots.iter().skip(1).find(is_alike);
-        let shrunk = previous.filter(|it| {
-            it.size_bytes >= SHRINK_BYTES_MIN.max(newest.size_bytes.saturating_mul(SHRINK_FACTOR))
-        });
-        self.loss = shrunk.map(|it| DataLoss { snapshot: it.id.clone(), detected_at: Some(now) });
-        let pinned = self.loss.as_ref().map(|loss| &loss.snapshot);
-        for snapshot in self.snapshots.iter_mut().filter(|it| Some(&it.id) == pinned) {
-            snapshot.is_pinned = true;
-        }
+        self.snapshots.iter_mut().filter(|it| it.id == id).for_each(|it| it.is_pinned = true);
     }
 }
 

@@ -132,6 +132,8 @@ impl BackupSet {
     /// Records the damage that a check found, or that a read of all data found none.
     pub fn record_check(&mut self, location: Location, damage: Option<String>) {
         self.damaged.retain(|(damaged, _)| *damaged != location);
+        // Only a known repository is replaced.
+        self.repositories.extend(damage.as_ref().map(|_| location));
         self.damaged.extend(damage.map(|damage| (location, super::phases::shortened(damage))));
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     copies::missing_copy,
-    data_loss, destinations,
+    damage, data_loss, destinations,
     mounts::{keeps_data, mounters, service_names},
     policy::stored_policy,
     repositories::describe_location,
@@ -65,7 +65,7 @@ pub fn list(
         .sets
         .values()
         .filter(|set| !listed.contains(&set.id) && is_wanted(&set.name) && owns(user, &set.owner));
-    volumes.extend(removed.map(|set| of_set(state, set, request.all_snapshots, false)));
+    volumes.extend(removed.map(|set| of_set(state, set, request.all_snapshots, false, now)));
     volumes.sort_by(|one, other| (&one.name, &one.hostname).cmp(&(&other.name, &other.hostname)));
     let mut operations = Vec::from_iter(
         backups.operations.values().filter(|it| may_see(user, it) && it.names().any(is_wanted)),
@@ -105,7 +105,7 @@ fn of_copy(
     let slots = mounters(state, &copy.name, copy.node);
     let policy = stored_policy(state, &copy.name, copy.node);
     let is_scheduled = policy.is_some_and(|it| it.policy.cron.is_some());
-    let mut status = set.map(|set| of_set(state, set, all, is_scheduled)).unwrap_or_default();
+    let mut status = set.map(|set| of_set(state, set, all, is_scheduled, now)).unwrap_or_default();
     if is_scheduled && let Err(error @ super::BackupError::OldNode(_)) = check_node(state, copy.node) {
         status.error = error.to_string();
     }
@@ -121,7 +121,6 @@ fn of_copy(
             .filter(|_| is_scheduled && !state.backups().is_standby)
             .and_then(|set| missing_copy(state, set))
             .unwrap_or_default(),
-        notice: set.and_then(|set| notice(set, now)),
         is_unprotected: policy.is_none() && keeps_data(&slots, &copy.name),
         is_unreachable: !is_ready(state, copy.node),
         is_removed: false,
@@ -130,7 +129,13 @@ fn of_copy(
 }
 
 /// Returns the status of a set, as if its volume were removed. Without a schedule, nothing would clear a snapshot's error.
-fn of_set(state: &State, set: &BackupSet, all: bool, is_scheduled: bool) -> wire::VolumeBackupStatus {
+fn of_set(
+    state: &State,
+    set: &BackupSet,
+    all: bool,
+    is_scheduled: bool,
+    now: Timestamp,
+) -> wire::VolumeBackupStatus {
     let shown =
         set.snapshots.iter().filter(|it| all || set.is_good(it)).take(if all { usize::MAX } else { 1 });
     let damage = set
@@ -148,6 +153,7 @@ fn of_set(state: &State, set: &BackupSet, all: bool, is_scheduled: bool) -> wire
         repository: set.repositories.last().map(|&it| set.repository(it)).unwrap_or_default(),
         snapshots: shown.map(|it| of_snapshot(state, it)).collect(),
         is_removed: true,
+        notice: notice(state, set, now),
         error: Vec::from_iter(errors.into_iter().flatten()).join("; "),
         verified_at: set.verified_at.map(|at| at.0),
         size_bytes: set
@@ -161,11 +167,9 @@ fn of_set(state: &State, set: &BackupSet, all: bool, is_scheduled: bool) -> wire
 }
 
 /// Returns the latest loss within a day.
-fn notice(set: &BackupSet, now: Timestamp) -> Option<wire::VolumeNotice> {
-    let destroyed = set.destroyed.map(|(at, count)| {
-        (at, format!("{count} of its snapshots had no intact copy, and cannot be restored"))
-    });
-    let (at, message) = destroyed.max(data_loss::notice(set)).filter(|(at, _)| now.since(*at) < DAY)?;
+fn notice(state: &State, set: &BackupSet, now: Timestamp) -> Option<wire::VolumeNotice> {
+    let latest = damage::notice(state, set).max(data_loss::notice(set));
+    let (at, message) = latest.filter(|(at, _)| now.since(*at) < DAY)?;
     Some(wire::VolumeNotice { at: at.0, message })
 }
 

@@ -137,6 +137,7 @@ pub fn switch(
             (set.node, set.hostname) = (target, hostname(state, target));
             if !is_move {
                 set.pin_newest();
+                set.is_expired = false;
                 let restored_at = set.snapshot(&volume.snapshot).map(|it| it.created_at);
                 if set
                     .before_loss()

@@ -115,7 +115,8 @@ pub fn remove(
     now: Timestamp,
 ) -> Result<Vec<Transaction>, NodeError> {
     membership::check_removal(node, force)?;
-    let snapshots = backups::only_copies(state, node.id, now);
+    let mut snapshots = backups::only_copies(state, node.id, now);
+    snapshots.retain(|it| it.count > 0);
     if !force && !snapshots.is_empty() {
         let volumes = Vec::from_iter(snapshots.into_iter().map(|it| it.volume)).join(", ");
         return Err(NodeError::HasSnapshots { node: hostname(state, node.id), volumes });

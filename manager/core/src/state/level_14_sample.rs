@@ -58,7 +58,12 @@ fn add_backups(harness: &mut TestHarness) {
     let (copy, at) = (harness.state.volumes_named(STORAGE[0].0).next().unwrap().clone(), harness.now);
     let set = BackupSet {
         maintenance_failures: 2,
-        replacements: vec![Replacement { location: Location::Bucket, at, is_deleted: true }],
+        replacements: vec![Replacement {
+            location: Location::Bucket,
+            at,
+            has_unsaved: true,
+            is_deleted: true,
+        }],
         destroyed: Some((at, 3)),
         loss: Some(DataLoss { snapshot: "good".into(), detected_at: Some(at) }),
         is_expired: true,

@@ -78,6 +78,20 @@ fn the_oldest_snapshot_outlives_the_replacement_of_every_holder() {
 }
 
 #[test]
+fn a_drain_of_both_holders_waits_for_a_third() {
+    let mut cluster = Cluster::with(db());
+    cluster.take_snapshot();
+    let holders = cluster.holders();
+    for &holder in &holders {
+        cluster.harness.edit_node(holder, |node| node.spec.availability = Availability::Drain);
+    }
+    let only = |cluster: &Cluster| only_copies(&cluster.harness.state, holders[0], cluster.harness.now);
+    assert!(only(&cluster)[0].is_copying && only(&cluster)[0].count == 0);
+    cluster.maintain();
+    assert_eq!((only(&cluster), cluster.missing()), (vec![], vec![]));
+}
+
+#[test]
 fn only_a_forced_removal_abandons_the_last_copy_of_a_snapshot() {
     let mut cluster = Cluster::with(db());
     cluster.set_policy(DATA, "@yearly,copies=1");
@@ -131,8 +145,10 @@ fn the_replacement_of_a_damaged_repository_backs_off_and_reports_what_was_lost()
     assert_eq!((set.snapshots.as_slice(), set.damaged.len()), (&old.snapshots[1..], 0));
     assert_eq!(set.repository(location), old.repository(location).replace('-', ".1-"));
     assert!(cluster.status().notice.unwrap().message.starts_with("1 of its snapshots had no intact copy"));
-    let obsolete = |at: Timestamp| obsolete(&cluster.harness.state, &set, at);
-    assert_eq!([obsolete(now + HOUR), obsolete(now + REPLACED_KEPT)], [vec![], vec![(location, 0)]]);
+    cluster.edit_set(|set| set.replace_repository(location, 1, &saved, now));
+    let obsolete = |at: Timestamp| obsolete(&cluster.harness.state, &cluster.set(), at);
+    // The first generation has the remains of the lost snapshot.
+    assert_eq!([obsolete(now + HOUR), obsolete(now + REPLACED_KEPT)], [vec![], vec![(location, 1)]]);
     let started = cluster.start_due().unwrap();
     assert_eq!(cluster.operation(started).kind.name(), "snapshot");
 }

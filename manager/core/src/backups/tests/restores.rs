@@ -48,6 +48,19 @@ fn the_snapshot_before_a_sudden_loss_is_reported_kept_and_named_until_it_is_rest
 }
 
 #[test]
+fn a_later_loss_replaces_an_old_one_but_a_continued_deletion_does_not() {
+    let mut cluster = Cluster::with(db());
+    cluster.set_policy(DATA, "@daily");
+    let first = cluster.next_day(900_000_000);
+    cluster.next_day(90_000_000);
+    cluster.next_day(9_000_000);
+    assert_eq!(cluster.set().loss.unwrap().snapshot, first);
+    let second = cluster.next_day(9_000_000);
+    cluster.next_day(0);
+    assert_eq!(cluster.set().loss.unwrap().snapshot, second);
+}
+
+#[test]
 fn a_restore_names_the_last_snapshot_of_data_that_was_given_up_until_the_volume_outgrows_it() {
     let mut cluster = Cluster::with(db());
     cluster.set_policy(DATA, "@daily");

@@ -140,6 +140,8 @@ pub struct Replacement {
     pub location: Location,
     /// When the new one took over.
     pub at: Timestamp,
+    /// Whether the damaged one has snapshots that could not be copied. It then stays, because restic may still recover them.
+    pub has_unsaved: bool,
     /// Whether the damaged one has been deleted.
     pub is_deleted: bool,
 }
