@@ -18,6 +18,8 @@ const MAX_LINES: usize = 16;
 const MAX_QUOTED: usize = 300;
 
 const DENIED: &[&str] = &["access denied", "access key id", "signature we calculated", "403 forbidden"];
+/// restic quotes the server's own message for a missing object.
+const MISSING: &[&str] = &["does not exist", "nosuchkey", "key not found"];
 const DAMAGED: &[&str] = &[
     "repository contains errors",
     "ciphertext verification failed",
@@ -154,7 +156,7 @@ fn classify(text: &str) -> Option<ResticError> {
         ResticError::Unavailable(quote(text))
     } else if has(DAMAGED) && has(&["error loading snapshot"]) {
         ResticError::DamagedSnapshot(quote(text))
-    } else if has(DAMAGED) || (has(&["<data/"]) && has(&["does not exist"])) {
+    } else if has(DAMAGED) || (has(&["<data/"]) && has(MISSING)) {
         ResticError::Damaged(quote(text))
     } else if has(&["no snapshot found"]) {
         ResticError::NoSnapshot
@@ -184,6 +186,14 @@ mod tests {
         assert!(matches!(open("The specified key does not exist."), ResticError::NoRepository));
         assert!(matches!(open("The Access Key Id you provided does not exist"), ResticError::Denied(_)));
         assert!(matches!(open("connect: connection refused"), ResticError::Unavailable(_)));
+    }
+
+    #[test]
+    fn a_missing_pack_is_damage_in_the_words_of_any_server() {
+        for message in ["The specified key does not exist.", "NoSuchKey", "Key not found"] {
+            let error = error_of(&format!("Fatal: StreamPack: Load(<data/0e3af49519>, 43, 0): {message}"));
+            assert!(matches!(error, ResticError::Damaged(_)), "{message}");
+        }
     }
 
     #[test]
