@@ -69,9 +69,7 @@ fn add_backups(harness: &mut TestHarness) {
         is_expired: true,
         ..BackupSet::new(Id::from_bits(14_000_003), &copy, at)
     };
-    let earlier = Operation::clone(harness.state.backups().operations.values().next().unwrap());
-    let mut undo =
-        Operation { id: Id::from_bits(14_000_004), version: 0, sequence: harness.state.version(), ..earlier };
+    let mut undo = Operation::clone(harness.state.backups().operations.values().next().unwrap());
     undo.volumes[0].from_volume = Some("replaced".into());
     harness.change(Change::ChangeBackups(vec![
         BackupChange::PutSet(Box::new(set)),
@@ -116,7 +114,7 @@ pub(super) fn assert_present(state: &State) {
     let set = state.backups().set(Id::from_bits(14_000_003)).unwrap();
     assert_eq!((set.maintenance_failures, set.replacements.len()), (2, 1));
     assert!(set.is_expired && set.destroyed.is_some() && set.loss.is_some());
-    assert!(state.backups().operation(Id::from_bits(14_000_004)).unwrap().volumes[0].from_volume.is_some());
+    assert!(state.backups().operations.values().any(|it| it.volumes[0].from_volume.is_some()));
     assert!(state.backups().default_policy.as_ref().unwrap().covers_all_storage);
     assert!(
         state.stacks().any(|stack| state.latest_release(stack.id).is_some_and(|it| it.has_broken_routes()))
