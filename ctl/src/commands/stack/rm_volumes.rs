@@ -138,11 +138,15 @@ async fn remove_volumes(
         }
         session.printer.line(&format!("Removing volume {name} on node {}", copy.hostname))?;
         // A running snapshot would make the removal fail. It ends by itself, since the tasks have stopped.
+        let mut is_announced = false;
         retry::until_over(session, &mut client.clone(), async |client: &Client| {
             let mut operations = volume_backups::overview(client).await?.operations.into_iter();
-            Ok(operations
-                .all(|it| it.is_finished || it.kind != "snapshot" || !it.volumes.contains(&name))
-                .then_some(()))
+            let is_busy =
+                operations.any(|it| !it.is_finished && it.kind == "snapshot" && it.volumes.contains(&name));
+            if is_busy && !std::mem::replace(&mut is_announced, true) {
+                session.printer.note(&format!("Waiting for the running snapshot of volume {name}"));
+            }
+            Ok((!is_busy).then_some(()))
         })
         .await?;
         let request = RemoveClusterVolumeRequest { name, node: copy.node_id, force: false };

@@ -43,11 +43,16 @@ pub(super) async fn target(session: &Session, command: TargetCommand) -> Result<
     let client = session.client().await?;
     let before = status(&client).await?.ok_or(BackupFault::BucketUnsupported)?;
     let url = target.as_ref().map(|target| target.url.clone());
+    let all = ListVolumeBackupsRequest { all_snapshots: true, ..Default::default() };
+    let all = client.volume_backups().list_volume_backups(all).await.map_err(CliError::cluster)?.into_inner();
     client
         .volume_backups()
         .set_backup_target(SetBackupTargetRequest { target })
         .await
         .map_err(CliError::cluster)?;
+    if let Some(warning) = left_behind(&all).filter(|_| url.as_ref() != Some(&before.target_url)) {
+        session.printer.warning(&warning);
+    }
     if url.is_some() && !before.is_standby {
         wait_for_copy(&client, before.now).await?;
         session.printer.note(
@@ -55,6 +60,16 @@ pub(super) async fn target(session: &Session, command: TargetCommand) -> Result<
         );
     }
     Ok(session.printer.line(&url.unwrap_or(before.target_url))?)
+}
+
+/// Names the volumes with snapshots that only the current bucket has, which the cluster forgets with it.
+fn left_behind(listed: &ListVolumeBackupsResponse) -> Option<String> {
+    let volumes = listed.volumes.iter().filter(|it| it.snapshots.iter().any(|it| it.holders.is_empty()));
+    let names = Vec::from_iter(volumes.map(|it| it.name.as_str())).join(", ");
+    (!names.is_empty()).then(|| format!(
+        "some snapshots of {names} are only in {}, and are no longer listed: keep that bucket, from which restic can restore them",
+        listed.target_url
+    ))
 }
 
 async fn show(session: &Session) -> Result<(), CliError> {
