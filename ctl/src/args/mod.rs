@@ -35,6 +35,7 @@ pub mod route;
 pub mod run;
 pub mod service;
 pub mod stack;
+pub mod stack_backups;
 pub mod status;
 pub mod swarm;
 pub mod system;

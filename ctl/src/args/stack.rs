@@ -3,6 +3,7 @@
 use super::{
     list::{ListArgs, TaskListArgs, filter_keys},
     service::{LogsArgs, WaitArgs},
+    stack_backups::{RestoreArgs, SnapshotArgs, SnapshotsArgs},
 };
 use crate::builds::ProgressMode;
 use clap::{Args, Subcommand};
@@ -30,6 +31,12 @@ pub enum StackCommand {
     History(HistoryArgs),
     /// Restore an earlier release of a stack
     Rollback(RollbackArgs),
+    /// Take a snapshot of all volumes of a stack at one instant, and print its ID
+    Snapshot(SnapshotArgs),
+    /// List the snapshots of a stack
+    Snapshots(SnapshotsArgs),
+    /// Restore the volumes of a stack from a snapshot, or clone those of another stack
+    Restore(RestoreArgs),
     /// Remove stacks
     #[command(visible_aliases = ["remove", "down"])]
     Rm(RmArgs),
@@ -110,6 +117,9 @@ pub struct DeployArgs {
     /// release fails
     #[arg(long, conflicts_with_all = ["ttl", "detach"])]
     pub replace_containers: bool,
+    /// Take a snapshot of the stack's volumes first, and deploy nothing if that fails
+    #[arg(long, conflicts_with = "replace_containers")]
+    pub snapshot: bool,
     /// Preview the changes, the tasks that would be replaced and their placement, without applying anything
     #[arg(long)]
     pub dry_run: bool,

@@ -112,6 +112,9 @@ pub struct RestoreArgs {
     /// Node to restore on, by name or ID [default: the volume's node or, if that was removed, one that fits its services]
     #[arg(long, value_name = "NODE", value_parser = NonEmptyStringValueParser::new())]
     pub node: Option<String>,
+    /// If the volume's node is down, restore on one that fits its services
+    #[arg(long, conflicts_with_all = ["node", "undo", "output"])]
+    pub any_node: bool,
     /// Node of the volume, by name or ID; required if several nodes have the name
     #[arg(long, value_name = "NODE", value_parser = NonEmptyStringValueParser::new())]
     pub from: Option<String>,

@@ -51,6 +51,7 @@ pub mod services;
 pub mod sizes;
 pub mod stack_changes;
 pub mod stack_progress;
+pub mod stack_snapshots;
 pub mod stack_verdict;
 pub mod stacks;
 pub mod start_first;

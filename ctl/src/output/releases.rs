@@ -21,6 +21,7 @@ pub const LISTING: Listing = Listing {
         ("Changed", "CHANGED"),
         ("Restores", "RESTORES"),
         ("Error", "ERROR"),
+        ("Snapshot", "SNAPSHOT"),
     ],
     table: "{{.Release}}\t{{.Created}}\t{{.User}}\t{{.Commit}}\t{{.Outcome}}\t{{.Restores}}\t{{.Message}}\t{{.Error}}",
     quiet: "{{.Release}}",
@@ -42,6 +43,7 @@ pub fn row(release: &Release, shorten: bool, now_ms: i64) -> Row {
         ("Changed", Value::from(names(release, |service| service.changed && !service.withdrawn))),
         ("Restores", Value::from(restores)),
         ("Error", Value::from(error.unwrap_or_default())),
+        ("Snapshot", Value::from(release.snapshot.as_str())),
     ])
 }
 
@@ -65,6 +67,15 @@ pub fn consequences(stack: &str, release: &Release) -> Vec<String> {
 /// Returns the number of the rollback that the failure of a release started.
 pub fn rolled_back_by(release: &Release) -> Option<u64> {
     release.failure.as_ref().map(|failure| failure.rolled_back_by).filter(|number| *number > 0)
+}
+
+/// Returns the command that restores the first snapshot since the release that a rollback restores. `all` is oldest first.
+pub fn restore_hint(stack: &str, rollback: &Release, all: &[Release]) -> Option<String> {
+    let Release { number, snapshot, .. } =
+        all.iter().find(|it| it.number > rollback.restores && !it.snapshot.is_empty())?;
+    Some(format!(
+        "To also return the data to before release {number}, run: shoal stack restore --snapshot {snapshot} {stack}"
+    ))
 }
 
 fn names(release: &Release, is_listed: impl Fn(&ReleaseService) -> bool) -> String {

@@ -13,6 +13,9 @@ pub fn title(operation: &VolumeOperation) -> String {
         "remove" => "removal of snapshots",
         kind => kind,
     };
+    if !operation.stack.is_empty() {
+        return format!("the {noun} of stack {}", operation.stack);
+    }
     let plural = if operation.volumes.len() == 1 { "" } else { "s" };
     format!("the {noun} of volume{plural} {}", operation.volumes.join(", "))
 }
@@ -24,7 +27,9 @@ pub fn snapshot_with_age(id: &str, created_at: i64) -> String {
 
 /// Formats the current step on one line.
 pub fn progress(operation: &VolumeOperation) -> String {
-    let mut line = format!("{}: {}", operation.volumes.join(", "), operation.step);
+    let subject =
+        if operation.stack.is_empty() { operation.volumes.join(", ") } else { operation.stack.clone() };
+    let mut line = format!("{subject}: {}", operation.step);
     match (operation.done_bytes, operation.total_bytes) {
         // restic's first total is incomplete.
         (0, _) => {}

@@ -4,11 +4,11 @@ use crate::{
     clock::{Clock, RandomIds},
     consensus::{author::Author, store::ProposeError},
     rpc::status::{author_of, of_propose},
-    volume_backups::{VolumeBackups, bucket::Bucket, hostname, of_backup},
+    volume_backups::{VolumeBackups, bucket::Bucket, of_backup},
 };
-use futures::stream::BoxStream;
+use futures::{future::join_all, stream::BoxStream};
 use manager_core::{
-    backups::{self, Planned},
+    backups::{self, BackupError, Planned},
     state::{
         Refusal, State, Transaction,
         records::backups::{Operation, OperationKind},
@@ -57,6 +57,24 @@ impl VolumeBackupsService {
             Ok(_) => Ok(true),
             Err(ProposeError::Refused(Refusal::Stale { .. })) => Ok(false),
             Err(error) => Err(of_propose(error)),
+        }
+    }
+
+    /// Plans an operation and records it. The response has its warnings, followed by the given ones.
+    async fn start(
+        &self,
+        author: &Author,
+        more_warnings: Vec<String>,
+        plan: &(dyn Fn(&State) -> Result<Planned, BackupError> + Sync),
+    ) -> Result<Response<wire::StartVolumeOperationResponse>, Status> {
+        loop {
+            let state = self.state().await?;
+            let Planned { operation, transaction, mut warnings } = plan(&state).map_err(of_backup)?;
+            if self.commit(author, transaction, action(&state, &operation)).await? {
+                warnings.extend(more_warnings);
+                let operation = Some(self.view(&operation));
+                return Ok(Response::new(wire::StartVolumeOperationResponse { operation, warnings }));
+            }
         }
     }
 
@@ -124,16 +142,25 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
         if matches!(request.kind, Some(wire::start_volume_operation_request::Kind::Restore(_))) {
             unlisted = self.backups.discover(author.person.as_ref(), &request.volume).await;
         }
-        loop {
-            let (state, user) = (self.state().await?, author.person.as_ref());
-            let Planned { operation, transaction, mut warnings } =
-                backups::start(&state, user, &request, Clock::wall(), &mut RandomIds).map_err(of_backup)?;
-            if self.commit(&author, transaction, action(&state, &operation)).await? {
-                warnings.append(&mut unlisted);
-                let operation = Some(self.view(&operation));
-                return Ok(Response::new(wire::StartVolumeOperationResponse { operation, warnings }));
-            }
-        }
+        let user = author.person.as_ref();
+        self.start(&author, unlisted, &|state| {
+            backups::start(state, user, &request, Clock::wall(), &mut RandomIds)
+        })
+        .await
+    }
+
+    async fn start_stack_operation(
+        &self,
+        request: Request<wire::StartStackOperationRequest>,
+    ) -> Result<Response<wire::StartVolumeOperationResponse>, Status> {
+        let (author, request) = (author_of(&request)?, request.into_inner());
+        let user = author.person.as_ref();
+        self.refresh().await?;
+        let volumes = backups::restored_volumes(&self.state().await?, user, &request);
+        let unlisted = join_all(volumes.iter().map(|it| self.backups.discover(user, it))).await.concat();
+        let plan =
+            |state: &State| backups::start_for_stack(state, user, &request, Clock::wall(), &mut RandomIds);
+        self.start(&author, unlisted, &plan).await
     }
 
     async fn get_volume_operation(
@@ -204,7 +231,7 @@ fn require_volume(name: &str) -> Result<(), Status> {
 fn action(state: &State, operation: &Operation) -> String {
     let volumes = Vec::from_iter(operation.volumes.iter().map(|volume| volume.name.as_str())).join(", ");
     let snapshot = operation.volumes.first().map_or("", |volume| volume.snapshot.as_str());
-    let node = hostname(state, operation.target);
+    let node = backups::target_names(state, operation);
     match &operation.kind {
         OperationKind::Snapshot { .. } => format!("snapshot volume {volumes} on node {node}"),
         OperationKind::Restore { .. } if snapshot.is_empty() => {

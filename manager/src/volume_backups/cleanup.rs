@@ -6,9 +6,12 @@ use manager_core::{
     backups,
     state::records::backups::{OperationId, OperationKind, Retirement},
 };
-use proto::wire::{
-    NodeQuery, VolumeStep,
-    volume_step::{Discard, Kind, Retire},
+use proto::{
+    model::NodeId,
+    wire::{
+        NodeQuery,
+        volume_step::{Discard, Kind, Retire},
+    },
 };
 use std::{collections::BTreeSet, time::Duration};
 use tonic::Status;
@@ -17,20 +20,20 @@ use tracing::info;
 /// Deleting a volume with many files takes minutes.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Discards the leftovers of a finished operation, and runs the `after` commands that it missed.
-pub(super) async fn discard(leader: &VolumeBackups, id: OperationId) -> Result<(), Status> {
+/// Discards the leftovers of a finished operation on a node, and runs the `after` commands that it missed there.
+pub(super) async fn discard(leader: &VolumeBackups, id: OperationId, node: NodeId) -> Result<(), Status> {
     let Some(operation) = leader.store.latest().backups().operation(id).cloned() else { return Ok(()) };
-    let (steps, node) = (&leader.steps, operation.target);
-    let step = VolumeStep { operation: id.to_string(), kind: Some(Kind::Discard(Discard::default())) };
-    steps.start(node, step).await?.finish(&|_| {}).await?;
-    if matches!(operation.kind, OperationKind::Restore { .. }) {
-        for volume in &operation.volumes {
-            steps.delete_repository(node, relay_path(id, volume)).await?;
-        }
-    }
     let driver = Driver::new(leader, operation);
-    Box::pin(driver.run_missed_after()).await?;
-    leader.commit(&|state| Ok(backups::record_discarded(state, id))).await
+    driver.start_step(node, Kind::Discard(Discard::default())).await?.finish(&|_| {}).await?;
+    for part in driver.parts().iter().filter(|part| part.operation.target == node) {
+        if matches!(part.operation.kind, OperationKind::Restore { .. }) {
+            for volume in &part.operation.volumes {
+                leader.steps.delete_repository(node, relay_path(id, volume)).await?;
+            }
+        }
+        Box::pin(part.run_missed_after()).await?;
+    }
+    leader.commit(&|state| Ok(backups::record_discarded(state, id, node))).await
 }
 
 /// Renames an old copy, or removes one that has expired.

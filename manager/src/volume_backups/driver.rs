@@ -3,7 +3,7 @@
 //! A new leader repeats the steps of that phase. When another party finishes the operation, as a cancellation does, the running step
 //! is dropped.
 
-use super::{VolumeBackups, hooks::Hook, of_backup, repositories::describe};
+use super::{VolumeBackups, hooks::Hook, of_backup, repositories::describe, steps::RunningStep};
 use crate::clock::Clock;
 use futures::future::BoxFuture;
 use manager_core::{
@@ -19,18 +19,22 @@ use proto::{
     model::{NodeId, Timestamp},
     wire::{VolumeStep, VolumeStepProgress, VolumeStepResult, volume_step::Kind},
 };
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{
+    borrow::Cow,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 use tonic::Status;
 use tracing::{info, warn};
 
 /// One leader's run of an operation.
 pub(super) struct Driver<'a> {
     pub leader: &'a VolumeBackups,
-    /// The operation when this run began.
+    /// The operation when this run began, or one of its parts.
     pub operation: Operation,
     /// Identifies the bucket when this run began.
     target_since: Timestamp,
-    pending: Mutex<Pending>,
+    /// Shared with the drivers of the parts.
+    pending: Arc<Mutex<Pending>>,
 }
 
 /// What remains to be recorded or run, however the steps end.
@@ -86,7 +90,9 @@ pub(super) async fn drive(leader: &VolumeBackups, id: OperationId) -> Result<(),
     driver.run_after().await;
     let has_completed_hooks = driver.operation.phase == Phase::Queued && !driver.pending().has_missed_after;
     leader.progress().entry(id).or_default().has_completed_hooks = has_completed_hooks;
-    driver.discard_unused_captures().await;
+    for part in driver.parts() {
+        part.discard_unused_captures().await;
+    }
     driver.discard_failed_transfers().await;
     Ok(())
 }
@@ -94,14 +100,25 @@ pub(super) async fn drive(leader: &VolumeBackups, id: OperationId) -> Result<(),
 impl<'a> Driver<'a> {
     pub(super) fn new(leader: &'a VolumeBackups, operation: Operation) -> Self {
         let target_since = leader.store.latest().backups().target_since;
-        Self { leader, operation, target_since, pending: Mutex::default() }
+        Self { leader, operation, target_since, pending: Arc::default() }
+    }
+
+    /// Returns a driver for each part of the operation. Only those have a single source and target.
+    pub(super) fn parts(&self) -> Vec<Self> {
+        let of_part = |part: Cow<'_, Operation>| Self {
+            leader: self.leader,
+            operation: part.into_owned(),
+            target_since: self.target_since,
+            pending: self.pending.clone(),
+        };
+        self.operation.parts().into_iter().map(of_part).collect()
     }
 
     fn run(&self) -> BoxFuture<'_, Result<(), Status>> {
         Box::pin(async move {
             self.advance(Phase::Running).await?;
             match &self.operation.kind {
-                OperationKind::Snapshot { mode } => Box::pin(self.snapshot(*mode)).await,
+                OperationKind::Snapshot { .. } => Box::pin(self.snapshot()).await,
                 OperationKind::Restore { .. } => Box::pin(self.restore()).await,
                 OperationKind::Move => Box::pin(self.relocate()).await,
                 OperationKind::Verify | OperationKind::Maintenance => Box::pin(self.maintain()).await,
@@ -158,16 +175,22 @@ impl<'a> Driver<'a> {
     pub(super) fn step(&self, node: NodeId, kind: Kind) -> BoxFuture<'_, Result<VolumeStepResult, Status>> {
         let id = self.operation.id;
         Box::pin(async move {
-            let step = VolumeStep { operation: id.to_string(), kind: Some(kind) };
             let report =
                 |bytes: VolumeStepProgress| self.leader.progress().entry(id).or_default().bytes = bytes;
-            self.leader.steps.start(node, step).await?.finish(&report).await
+            self.start_step(node, kind).await?.finish(&report).await
         })
     }
 
-    /// Returns the current backup set of a volume.
+    pub(super) async fn start_step(&self, node: NodeId, kind: Kind) -> Result<RunningStep, Status> {
+        self.leader
+            .steps
+            .start(node, VolumeStep { operation: self.operation.id.to_string(), kind: Some(kind) })
+            .await
+    }
+
+    /// Returns the current version of the set that has or gets a volume's snapshot.
     pub(super) fn set(&self, volume: &OperationVolume) -> Result<Arc<BackupSet>, Status> {
-        let set = volume.set.and_then(|id| self.state().backups().sets.get(&id).cloned());
+        let set = volume.snapshot_set().and_then(|id| self.state().backups().sets.get(&id).cloned());
         set.ok_or_else(|| Status::not_found(format!("the snapshots of volume {} were removed", volume.name)))
     }
 

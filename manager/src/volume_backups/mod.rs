@@ -5,6 +5,7 @@
 
 mod admission;
 pub mod bucket;
+mod capture;
 mod checks;
 mod cleanup;
 mod copies;
@@ -22,7 +23,7 @@ mod steps;
 mod supervisor;
 mod target;
 
-pub(crate) use steps::{Steps, hostname};
+pub(crate) use steps::Steps;
 pub(crate) use supervisor::run;
 
 use crate::{

@@ -82,7 +82,7 @@ async fn next_chunk(mut step: RunningStep) -> Result<Option<(VolumeSnapshotChunk
         let event = step.next().await.map_err(|status| Status::failed_precondition(status.message()))?;
         match event {
             Event::Data(data) => return Ok(Some((VolumeSnapshotChunk { data, ..Default::default() }, step))),
-            Event::Progress(_) => {}
+            Event::Progress(_) | Event::Frozen(_) => {}
             Event::Result(_) => return Ok(None),
         }
     }

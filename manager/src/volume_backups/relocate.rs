@@ -3,7 +3,7 @@
 use super::{checks, driver::Driver, millis, steps::hostname};
 use manager_core::{
     backups::bound_directory,
-    state::records::backups::{OperationKind, Phase},
+    state::records::backups::{OperationKind, OperationVolume, Phase},
 };
 use proto::{
     model::host_path::MOVED_FROM_LABEL,
@@ -41,16 +41,15 @@ impl Driver<'_> {
             self.stop_tasks().await?;
             self.transfer(Pass::Stopped, "final pass", None).await?;
         }
-        let mut labels = Vec::new();
-        for name in self.operation.names() {
-            let mut own = checks::labels(&source, name);
+        let labels = |volume: &OperationVolume| {
+            let mut labels = checks::labels(&source, &volume.name);
             // Without this label, the target would reject every mount of the volume.
-            if let Some(directory) = bound_directory(&self.state(), name, self.operation.source) {
-                own.entry(MOVED_FROM_LABEL.to_owned()).or_insert_with(|| directory.to_owned());
+            if let Some(directory) = bound_directory(&self.state(), &volume.name, self.operation.source) {
+                labels.entry(MOVED_FROM_LABEL.to_owned()).or_insert_with(|| directory.to_owned());
             }
-            labels.push(own);
-        }
-        self.switch(labels).await
+            labels
+        };
+        self.switch(&labels).await
     }
 
     /// Frees the file indexes that a failed move leaves in the source's memory. After a success, the retirement frees them.

@@ -6,6 +6,7 @@ use super::{
     repositories::describe,
     steps::{hostname, repository_step},
 };
+use futures::future::try_join_all;
 use manager_core::{
     backups,
     images::{access::is_manager, replication::is_up},
@@ -28,31 +29,51 @@ use tonic::{Code, Status};
 
 impl Driver<'_> {
     pub(super) async fn restore(&self) -> Result<(), Status> {
-        let operation = &self.operation;
-        if operation.phase < Phase::Stopping {
-            let mut bytes = 0;
-            for volume in &operation.volumes {
-                bytes += self.size(volume).await?;
+        let (parts, phase) = (self.parts(), self.operation.phase);
+        if phase < Phase::Stopping {
+            for part in &parts {
+                part.check_target(&parts).await?;
             }
-            let probed = self.probe_target(bytes).await?;
-            if operation.volumes.iter().any(|volume| volume.from_volume.is_none()) {
-                checks::restic(&hostname(&self.state(), operation.target), &probed)?;
-            }
-            // Without the source nothing runs, so a missing image must not keep the data from being restored.
-            if operation.source != operation.target && is_up(&self.state(), operation.source) {
-                self.pull_images().await?;
-            }
-            for volume in &operation.volumes {
-                match &volume.from_volume {
-                    Some(from) => self.stage_copy(volume, from).await?,
-                    None => self.stage(volume, &*self.set(volume)?).await?,
-                }
-            }
+            try_join_all(parts.iter().map(Self::stage_all)).await?;
         }
-        if operation.phase < Phase::Switching {
+        if phase < Phase::Switching {
             self.stop_tasks().await?;
         }
-        self.switch(operation.volumes.iter().map(|volume| self.labels(volume)).collect()).await
+        self.switch(&|volume| self.labels(volume)).await
+    }
+
+    /// Checks that the target of a part can take its volumes, and those that it gets from other parts.
+    async fn check_target(&self, parts: &[Self]) -> Result<(), Status> {
+        let (operation, mut bytes) = (&self.operation, 0);
+        for part in parts.iter().filter(|it| it.operation.target == operation.target) {
+            for volume in &part.operation.volumes {
+                bytes += part.size(volume).await?;
+            }
+        }
+        let probed = self.probe_target(bytes).await?;
+        if operation.volumes.iter().any(|volume| volume.from_volume.is_none()) {
+            checks::restic(&hostname(&self.state(), operation.target), &probed)?;
+        }
+        // Without the source nothing runs, so a missing image must not keep the data from being restored.
+        if operation.source != operation.target && is_up(&self.state(), operation.source) {
+            self.pull_images().await?;
+        }
+        Ok(())
+    }
+
+    async fn stage_all(&self) -> Result<(), Status> {
+        for volume in &self.operation.volumes {
+            self.stage(volume).await?;
+        }
+        Ok(())
+    }
+
+    /// Fills the staging directory of a volume, unless that has been committed.
+    pub(super) async fn stage(&self, volume: &OperationVolume) -> Result<(), Status> {
+        match &volume.from_volume {
+            Some(from) => self.stage_copy(volume, from).await,
+            None => self.stage_snapshot(volume, &*self.set(volume)?).await,
+        }
     }
 
     /// Returns the size of the data that a volume gets.
@@ -86,7 +107,7 @@ impl Driver<'_> {
         self.step(self.operation.target, Kind::Restore(copy)).await.map(drop)
     }
 
-    async fn stage(&self, volume: &OperationVolume, set: &BackupSet) -> Result<(), Status> {
+    async fn stage_snapshot(&self, volume: &OperationVolume, set: &BackupSet) -> Result<(), Status> {
         let snapshot = set.snapshot(&volume.snapshot);
         let sources = snapshot.map(|it| backups::sources(&self.state(), set, it, self.operation.target));
         let mut failures: Vec<String> = Vec::new();

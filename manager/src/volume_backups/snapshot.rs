@@ -3,12 +3,12 @@
 use super::{
     checks,
     driver::Driver,
-    millis,
+    hooks::Hook,
     repositories::describe,
     steps::{hostname, repository_step},
 };
 use crate::{clock::Clock, recovery::backup::BackupKey};
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use manager_core::{
     backups,
     cluster::backups::set_key,
@@ -23,9 +23,10 @@ use proto::{
     wire::{
         self, ResticSnapshot, VolumeStepResult,
         repository_step::{Kind as Action, Replicate},
-        volume_step::{Backup, Capture, Discard, Kind, Pass},
+        volume_step::{Backup, Discard, Kind},
     },
 };
+use std::sync::Arc;
 use tonic::Status;
 use tracing::debug;
 
@@ -38,88 +39,69 @@ struct Stored {
 }
 
 impl Driver<'_> {
-    pub(super) async fn snapshot(&self, mode: BackupMode) -> Result<(), Status> {
-        let (source, phase) = (self.operation.source, self.operation.phase);
-        // These modes still read the volume, or have no task, when the capture ends.
-        let defers_after = matches!(mode, BackupMode::Live | BackupMode::Stop);
-        if phase == Phase::Running || phase > Phase::Running && defers_after {
-            // The previous leader may have run `before` without `after`.
-            self.pending().hooks = self.hooks(mode);
-        }
+    pub(super) async fn snapshot(&self) -> Result<(), Status> {
+        let (parts, phase) = (self.parts(), self.operation.phase);
+        // The previous leader may have run `before` without `after`.
+        let is_pending = |hook: &Hook| {
+            phase == Phase::Running
+                || phase == Phase::Stopping
+                || phase == Phase::Storing && (hook.restarts() || hook.is_live())
+        };
+        self.pending().hooks = self.hooks().into_iter().filter(is_pending).collect();
         if phase == Phase::Running {
             self.run_after().await;
             // It may also have run neither, and then `after` can fail.
             self.pending().errors.clear();
         }
         self.leader.commit(&|state| Ok(ensure_key(state, self.leader.clock))).await?;
-        let probed = self.probe_source().await?;
-        checks::restic(&hostname(&self.state(), source), &probed)?;
-
-        let captured = if phase < Phase::Storing { self.capture(mode).await } else { Ok(0) };
-        let created_at = if phase < Phase::Storing { Clock::wall() } else { self.operation.phase_since };
-        if !defers_after {
-            self.run_after().await;
+        let probes = try_join_all(parts.iter().map(Self::probe_source)).await?;
+        for (part, probed) in parts.iter().zip(&probes) {
+            checks::restic(&hostname(&self.state(), part.operation.source), probed)?;
         }
+
+        let captured = if phase < Phase::Storing { Box::pin(self.capture(&parts)).await } else { Ok(0) };
+        let created_at = if phase < Phase::Storing { Clock::wall() } else { self.operation.phase_since };
+        self.run_after_of(|hook| !hook.restarts() && !hook.is_live()).await;
         let snapshot = Snapshot {
             created_at,
-            mode,
             pause_ms: captured?,
             is_pinned: !self.operation.is_scheduled,
             ..Snapshot::default()
         };
         self.advance(Phase::Storing).await?;
-        if mode == BackupMode::Stop {
-            self.run_after().await;
-        }
-        let mut stored = Vec::new();
+        self.run_after_of(|hook| !hook.is_live()).await;
+        let storing = parts.iter().zip(&probes).map(|(part, probed)| part.store_all(&snapshot, probed));
+        let stored = try_join_all(storing).await?;
+        self.run_after().await;
+        let distributing = parts.iter().zip(&stored).map(|(part, stored)| async move {
+            for (set, first) in stored {
+                part.distribute(set, first).await;
+            }
+        });
+        join_all(distributing).await;
+        Ok(())
+    }
+
+    /// Stores the snapshot of each volume of a part in one repository.
+    async fn store_all(
+        &self,
+        template: &Snapshot,
+        probed: &VolumeStepResult,
+    ) -> Result<Vec<(Arc<BackupSet>, Stored)>, Status> {
+        let (mode, mut stored) = (self.operation.kind.mode().unwrap_or_default(), Vec::new());
+        let pause_ms = if mode == BackupMode::Freeze { template.pause_ms } else { 0 };
         for volume in &self.operation.volumes {
             // The schedule leaves this to maintenance, which backs off.
             if !self.operation.is_scheduled {
                 Box::pin(self.replace_damaged(volume)).await?;
             }
-            let (set, snapshot) =
-                (self.set(volume)?, Snapshot { id: volume.snapshot.clone(), ..snapshot.clone() });
-            if let Some(first) = self.store(&set, snapshot, &probed).await {
+            let set = self.set(volume)?;
+            let snapshot = Snapshot { id: volume.snapshot.clone(), mode, pause_ms, ..template.clone() };
+            if let Some(first) = self.store(&set, snapshot, probed).await {
                 stored.push((set, first));
             }
         }
-        self.run_after().await;
-        for (set, first) in &stored {
-            self.distribute(set, first).await;
-        }
-        Ok(())
-    }
-
-    /// Runs `before`, and makes the copy that restic reads. Returns the pause in milliseconds.
-    async fn capture(&self, mode: BackupMode) -> Result<i64, Status> {
-        if self.operation.phase < Phase::Stopping {
-            self.run_before(mode).await?;
-        }
-        match mode {
-            BackupMode::Live => Ok(0),
-            BackupMode::Freeze => self.capture_pass(Pass::Frozen).await,
-            BackupMode::Stop => {
-                if self.operation.phase < Phase::Stopping {
-                    self.capture_pass(Pass::Live).await?;
-                }
-                self.stop_tasks().await?;
-                self.capture_pass(Pass::Stopped).await
-            }
-            BackupMode::Dump => {
-                for volume in &self.operation.volumes {
-                    self.dump(&volume.name).await?;
-                }
-                Ok(0)
-            }
-        }
-    }
-
-    async fn capture_pass(&self, pass: Pass) -> Result<i64, Status> {
-        let volumes = self.names();
-        self.show(format!("capturing {}", volumes.join(", ")));
-        let max_pause = volumes.iter().map(|volume| self.policy(volume).max_pause).min().unwrap_or_default();
-        let capture = Capture { volumes, pass: pass.into(), max_pause_ms: millis(max_pause) };
-        Ok(self.step(self.operation.source, Kind::Capture(capture)).await?.pause_ms)
+        Ok(stored)
     }
 
     /// Stores a snapshot in the first destination that works.

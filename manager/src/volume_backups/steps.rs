@@ -163,6 +163,17 @@ impl RunningStep {
         Err(on_node(&hostname(&self.store.latest(), self.node), &status))
     }
 
+    /// Waits until a capture with a barrier has frozen its writers.
+    pub(super) async fn frozen(&mut self) -> Result<(), Status> {
+        match self.next().await? {
+            Event::Frozen(_) => Ok(()),
+            _ => Err(on_node(
+                &hostname(&self.store.latest(), self.node),
+                &Status::failed_precondition("it cannot freeze together with other nodes: upgrade it"),
+            )),
+        }
+    }
+
     /// Waits for the result.
     pub(super) async fn finish(
         mut self,
@@ -171,7 +182,9 @@ impl RunningStep {
         loop {
             match self.next().await? {
                 Event::Progress(progress) => report(progress),
-                Event::Data(_) => return Err(Status::internal("a step sent unexpected data")),
+                Event::Data(_) | Event::Frozen(_) => {
+                    return Err(Status::internal("a step sent an unexpected event"));
+                }
                 Event::Result(result) => return Ok(result),
             }
         }
@@ -183,7 +196,7 @@ pub(super) fn repository_step(repository: ResticRepository, kind: repository_ste
 }
 
 /// Returns a node's hostname, or its ID if it has none or was removed.
-pub(crate) fn hostname(state: &State, id: NodeId) -> String {
+pub(super) fn hostname(state: &State, id: NodeId) -> String {
     let description = state.node(id).and_then(|node| node.description.as_ref());
     description.map_or_else(|| id.to_string(), |description| description.hostname.clone())
 }

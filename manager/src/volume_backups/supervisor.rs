@@ -11,7 +11,11 @@ use manager_core::{
         records::backups::{Operation, OperationId, Phase, Retirement},
     },
 };
-use proto::{aligned_timer::nap, backoff::Backoff, model::Timestamp};
+use proto::{
+    aligned_timer::nap,
+    backoff::Backoff,
+    model::{NodeId, Timestamp},
+};
 use std::time::Duration;
 use tokio::time::sleep;
 use tracing::{debug, warn};
@@ -26,7 +30,7 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Job {
     Drive(OperationId),
-    Discard(OperationId),
+    Discard(OperationId, NodeId),
     Retire(Retirement),
 }
 
@@ -95,9 +99,8 @@ fn jobs(state: &State, now: Timestamp) -> Vec<Job> {
     active.sort_by_key(|operation| (operation.phase == Phase::Queued, operation.sequence));
     let mut jobs: Vec<Job> = active.iter().map(|operation| Job::Drive(operation.id)).collect();
     for operation in state.backups().operations.values() {
-        if operation.is_finished() && operation.has_leftovers && is_up(state, operation.target) {
-            jobs.push(Job::Discard(operation.id));
-        }
+        let nodes = backups::nodes_with_leftovers(operation).into_iter().filter(|&node| is_up(state, node));
+        jobs.extend(nodes.map(|node| Job::Discard(operation.id, node)));
     }
     jobs.extend(backups::due_retirements(state, now).into_iter().cloned().map(Job::Retire));
     jobs
@@ -106,11 +109,11 @@ fn jobs(state: &State, now: Timestamp) -> Vec<Job> {
 fn may_start(state: &State, job: &Job, running: &[Job]) -> bool {
     let operation_of = |job: &Job| match job {
         Job::Drive(id) => state.backups().operation(*id),
-        Job::Discard(_) | Job::Retire(_) => None,
+        Job::Discard(..) | Job::Retire(_) => None,
     };
     match (job, operation_of(job)) {
         _ if running.contains(job) => false,
-        (Job::Discard(id), _) => !running.contains(&Job::Drive(*id)),
+        (Job::Discard(id, _), _) => !running.contains(&Job::Drive(*id)),
         (_, Some(operation)) if operation.phase == Phase::Queued => {
             let driven: Vec<&Operation> = running.iter().filter_map(operation_of).collect();
             // The driver of a finished operation may still be running its `after` commands.
@@ -129,7 +132,7 @@ fn run_job(leader: &VolumeBackups, job: Job) -> BoxFuture<'_, Job> {
         while jobs(&leader.store.latest(), Clock::wall()).contains(&job) {
             let result = match &job {
                 Job::Drive(id) => driver::drive(leader, *id).await,
-                Job::Discard(id) => cleanup::discard(leader, *id).await,
+                Job::Discard(id, node) => cleanup::discard(leader, *id, *node).await,
                 Job::Retire(retirement) => cleanup::retire(leader, retirement).await,
             };
             let Err(status) = result else { break };

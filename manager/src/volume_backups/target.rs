@@ -2,25 +2,34 @@
 
 use super::{checks, driver::Driver, of_backup, steps::hostname};
 use crate::clock::Clock;
+use futures::future::try_join_all;
 use manager_core::{
     backups,
     queries::credentials::login_of,
     state::{
         State,
-        records::{backups::Phase, catalog::ImageName},
+        records::{
+            backups::{OperationVolume, Phase},
+            catalog::ImageName,
+        },
     },
 };
 use proto::wire::{
     self, VolumeStepResult,
     volume_step::{Commit, Discard, Kind, Pull},
 };
+use proto::{backoff::Backoff, model::NodeId};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::sleep;
 use tonic::{Code, Status};
 
 const COMMIT_RETRY_DELAY: Duration = Duration::from_millis(500);
+const COMMIT_RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
 /// How often a node may reject a commit, as it does while a stopped container still has the volume mounted.
 const COMMIT_REJECTIONS_MAX: u32 = 5;
+
+/// Returns the labels that a volume gets if it is new.
+type Labels<'a> = dyn Fn(&OperationVolume) -> BTreeMap<String, String> + Sync + 'a;
 
 impl Driver<'_> {
     /// Probes the target, which must be able to take volumes of `bytes` in total.
@@ -55,7 +64,7 @@ impl Driver<'_> {
     /// Makes the target fetch the images of the services that will move there.
     pub(super) async fn pull_images(&self) -> Result<(), Status> {
         let target = self.operation.target;
-        for service in &self.operation.services {
+        for service in &backups::mounting_services(&self.state(), &self.operation) {
             let Some(pull) = pull_of(&self.state(), service) else { continue };
             self.show(format!("fetching the image of {service}"));
             let _grant = ImageName::parse(&pull.image)
@@ -67,27 +76,56 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Commits the complete staging directories, and finishes the operation. `labels` has those of each volume.
-    pub(super) async fn switch(&self, labels: Vec<BTreeMap<String, String>>) -> Result<(), Status> {
-        let operation = &self.operation;
+    /// Commits the complete staging directories, and finishes the operation.
+    pub(super) async fn switch(&self, labels: &Labels<'_>) -> Result<(), Status> {
         self.show("switching to the new data".to_owned());
         self.advance(Phase::Switching).await?;
-        let mut kept = Vec::new();
-        for (volume, labels) in operation.volumes.iter().zip(labels) {
-            let keep_as = backups::replaced_name(operation, volume);
+        let parts = self.parts();
+        let kept = try_join_all(parts.iter().map(|part| part.commit_all(labels))).await?.concat();
+        let switch = |state: &State| {
+            backups::switch(state, self.operation.id, &kept, Clock::wall()).map_err(of_backup)
+        };
+        self.leader.commit(&switch).await
+    }
+
+    /// Commits the volumes of a part. Returns the volumes that have their replaced data.
+    async fn commit_all(&self, labels: &Labels<'_>) -> Result<Vec<(NodeId, String)>, Status> {
+        let (operation, mut kept) = (&self.operation, Vec::new());
+        for volume in &operation.volumes {
             let commit = Commit {
                 volume: operation.target_name(volume).to_owned(),
-                keep_as,
+                keep_as: backups::replaced_name(operation, volume),
                 in_place: backups::overwrites(&self.state(), operation, &volume.name),
-                labels: labels.into_iter().collect(),
+                labels: labels(volume).into_iter().collect(),
+                // An undo of the stack must be able to empty the volume again.
+                keeps_empty: operation.stack.is_some() && operation.is_in_place(),
             };
-            if self.commit_staging(&commit).await?.is_kept {
-                kept.push(commit.keep_as);
-            }
+            let is_kept = match operation.stack {
+                Some(_) => Box::pin(self.roll_forward(volume, &commit)).await,
+                None => self.commit_staging(&commit).await?.is_kept,
+            };
+            kept.extend(is_kept.then_some((operation.target, commit.keep_as)));
         }
-        let switch =
-            |state: &State| backups::switch(state, operation.id, &kept, Clock::wall()).map_err(of_backup);
-        self.leader.commit(&switch).await
+        Ok(kept)
+    }
+
+    /// Repeats a commit until it succeeds or its node is removed, since the stack's other volumes may have switched.
+    async fn roll_forward(&self, volume: &OperationVolume, commit: &Commit) -> bool {
+        let (target, mut backoff) =
+            (self.operation.target, Backoff::new(COMMIT_RETRY_DELAY, COMMIT_RETRY_DELAY_MAX));
+        while self.state().node(target).is_some() {
+            let mut status = match self.step(target, Kind::Commit(commit.clone())).await {
+                Ok(result) => return result.is_kept,
+                Err(status) => status,
+            };
+            // A node removes the staging directories that have waited for a day.
+            if status.code() == Code::Aborted {
+                status = self.stage(volume).await.err().unwrap_or(status);
+            }
+            self.show(format!("waiting to switch {}: {}", volume.name, status.message()));
+            sleep(backoff.next_delay()).await;
+        }
+        false
     }
 
     /// Repeats a commit until its outcome is known. The reconciler ends the operation if the node stays away.

@@ -310,6 +310,7 @@ impl From<Incident> for wire::Incident {
             page: incident.page,
             occurrence: incident.occurrence,
             effects: incident.effects.into_iter().map(Self::from).collect(),
+            restore_from: String::new(),
         }
     }
 }

@@ -18,6 +18,7 @@ mod volume;
 mod volume_steps;
 
 pub use files::{ContainerFiles, ContainerFilesError};
+pub use volume_steps::FreezeBarrier;
 
 use crate::{board::Board, executor::Node, load::Monitor, logs};
 use futures::{Stream, StreamExt, stream::once};

@@ -20,6 +20,14 @@ use worker_files::{Cutter, mirror::MirrorError};
 
 type StepResult = Result<VolumeStepResult, VolumeStepError>;
 
+/// Makes the freezes of several nodes overlap, so that their captures are from one instant.
+pub trait FreezeBarrier {
+    /// Reports that this node's writers are frozen.
+    fn arrive(&self);
+    /// Blocks until all nodes have arrived. Returns false at the deadline, or if the step is cancelled.
+    fn wait(&self, deadline: Instant) -> bool;
+}
+
 impl Containers {
     /// Reports the free space, and those of the volumes that exist.
     pub fn probe_volumes(&self, copies: &VolumeCopies, names: &[String]) -> StepResult {
@@ -40,8 +48,9 @@ impl Containers {
         copies: &VolumeCopies,
         step: &StepContext,
         request: &Capture,
+        barrier: Option<&dyn FreezeBarrier>,
     ) -> StepResult {
-        let pause = self.run_capture_passes(copies, step, request).inspect_err(|error| {
+        let pause = self.run_capture_passes(copies, step, request, barrier).inspect_err(|error| {
             // The repetition of a cancelled step reuses the files.
             if !matches!(error, VolumeStepError::Cancelled) {
                 request.volumes.iter().for_each(|name| copies.abort_capture(name));
@@ -81,17 +90,19 @@ impl Containers {
 
     /// Makes an operation's staging directory the data of a volume that no container runs on.
     pub fn commit_volume(&self, copies: &VolumeCopies, operation: &str, request: Commit) -> StepResult {
-        let Commit { volume, keep_as, labels, in_place } = request;
+        let Commit { volume, keep_as, labels, in_place, keeps_empty } = request;
         let (kept, labels) =
             ((!keep_as.is_empty()).then_some(keep_as.as_str()), labels.into_iter().collect());
         let check_unused = || self.check_unused(&volume);
         let overwritten = if in_place {
-            copies.commit_in_place(operation, &volume, &keep_as, &check_unused)?
+            copies.commit_in_place(operation, &volume, &keep_as, keeps_empty, &check_unused)?
         } else {
             None
         };
-        let is_kept =
-            overwritten.map_or_else(|| copies.commit(operation, &volume, kept, labels, &check_unused), Ok)?;
+        let is_kept = overwritten.map_or_else(
+            || copies.commit(operation, &volume, kept, keeps_empty, labels, &check_unused),
+            Ok,
+        )?;
         info!(operation, volume, keep_as, is_kept, "volume data committed");
         Ok(VolumeStepResult { is_kept, ..Default::default() })
     }
@@ -110,6 +121,7 @@ impl Containers {
         copies: &VolumeCopies,
         step: &StepContext,
         request: &Capture,
+        barrier: Option<&dyn FreezeBarrier>,
     ) -> Result<Duration, VolumeStepError> {
         let (node, names) = (&self.0.node, &request.volumes);
         let pass = |is_live: bool, deadline: Option<Instant>| {
@@ -124,17 +136,28 @@ impl Containers {
             }
             Pass::Frozen => {
                 let max_pause = Duration::from_millis(request.max_pause_ms.unsigned_abs());
-                let start = Instant::now();
-                pass(true, None)?;
-                // The changes during a long pass would have to be copied during the pause.
-                if start.elapsed() > max_pause {
+                // With a barrier, the leader has run the live passes of all nodes.
+                if barrier.is_none() {
+                    let start = Instant::now();
                     pass(true, None)?;
-                }
-                match while_frozen(node, names, max_pause, |deadline| pass(false, Some(deadline))) {
-                    Err(FreezeError::Expired)
-                    | Ok((Err(VolumeStepError::Mirror(_, MirrorError::Deadline)), _)) => {
-                        Err(VolumeStepError::PauseExceeded(names.join("`, `"), max_pause))
+                    // The changes during a long pass would have to be copied during the pause.
+                    if start.elapsed() > max_pause {
+                        pass(true, None)?;
                     }
+                }
+                let exceeded = || VolumeStepError::PauseExceeded(names.join("`, `"), max_pause);
+                let frozen_pass = |deadline: Instant| {
+                    barrier.inspect(|it| it.arrive());
+                    pass(false, Some(deadline))?;
+                    match barrier.is_none_or(|it| it.wait(deadline)) {
+                        true => Ok(()),
+                        false if step.cancel.is_cancelled() => Err(VolumeStepError::Cancelled),
+                        false => Err(exceeded()),
+                    }
+                };
+                match while_frozen(node, names, max_pause, frozen_pass) {
+                    Err(FreezeError::Expired)
+                    | Ok((Err(VolumeStepError::Mirror(_, MirrorError::Deadline)), _)) => Err(exceeded()),
                     Err(error) => Err(inconsistent(names, error)),
                     Ok((passed, pause)) => passed.map(|()| pause),
                 }

@@ -3,12 +3,14 @@
 //! Each step runs in its own task. Closing the RPC only cancels a token, so the step holds its locks until its threads have
 //! stopped and it has cleaned up.
 
+mod barriers;
 mod locks;
 mod steps;
 mod sweep;
 mod transfer;
 
 use crate::{distribution::server::peer_of, node::Node};
+use barriers::Barriers;
 use futures::{StreamExt, stream::BoxStream};
 use locks::Locks;
 use proto::wire::{
@@ -30,17 +32,18 @@ const QUEUE_MAX: usize = 16;
 pub(crate) struct VolumeAgent {
     copies: VolumeCopies,
     locks: Locks,
+    barriers: Barriers,
 }
 
 impl VolumeAgent {
     pub(crate) fn new(data_dir: &Path) -> Self {
-        Self { copies: VolumeCopies::new(data_dir), locks: Locks::default() }
+        Self { copies: VolumeCopies::new(data_dir), locks: Locks::default(), barriers: Barriers::default() }
     }
 
     /// Adds the service. It rejects callers without a node certificate before it reads their request.
     pub(crate) fn add_to(&self, routes: Routes, node: Node) -> Routes {
         let copies = self.copies.clone().with_events(node.events().clone());
-        let service = Service { node, copies, locks: self.locks.clone() };
+        let service = Service { node, copies, locks: self.locks.clone(), barriers: self.barriers.clone() };
         let only_nodes = |request: Request<()>| peer_of(&request).map(|_| request);
         routes.add_service(VolumeAgentServer::with_interceptor(service, only_nodes))
     }
@@ -51,6 +54,7 @@ struct Service {
     node: Node,
     copies: VolumeCopies,
     locks: Locks,
+    barriers: Barriers,
 }
 
 #[proto::rpc_service]

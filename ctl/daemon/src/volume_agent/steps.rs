@@ -51,7 +51,16 @@ impl Service {
                     return Err(Status::invalid_argument("a frozen pass needs a positive maximum pause"));
                 }
                 let containers = self.containers()?;
-                blocking(move || containers.capture_volumes(&copies, &step, &request)).await
+                let barrier = (!request.barrier.is_empty())
+                    .then(|| self.barriers.register(&request.barrier, step.cancel.clone(), events.clone()));
+                blocking(move || {
+                    containers.capture_volumes(&copies, &step, &request, barrier.as_ref().map(|it| it as _))
+                })
+                .await
+            }
+            Kind::Thaw(request) => {
+                self.barriers.release(&request.barrier);
+                Ok(VolumeStepResult::default())
             }
             Kind::Backup(request) => Box::pin(self.backup(&step, request, events)).await,
             Kind::Restore(request) if !request.from_volume.is_empty() => {
@@ -172,7 +181,7 @@ impl Service {
 /// Returns the locks that a step needs. Repositories have restic's own.
 fn resources(operation: &str, kind: &Kind) -> BTreeSet<Resource> {
     let volumes: &[String] = match kind {
-        Kind::Probe(_) | Kind::Pull(_) | Kind::Repository(_) => return BTreeSet::new(),
+        Kind::Probe(_) | Kind::Pull(_) | Kind::Repository(_) | Kind::Thaw(_) => return BTreeSet::new(),
         Kind::Exec(_) | Kind::Restore(_) => &[],
         Kind::Capture(request) => &request.volumes,
         Kind::Discard(request) => &request.captures,

@@ -32,9 +32,13 @@ pub const STACK_TTL: &str = "--ttl";
 pub const RESTORE_UNDO: &str = "--undo";
 /// The option that gives a restored copy to another stack.
 pub const RESTORE_STACK: &str = "--stack";
+/// The option that lets the leader choose the node of a restore.
+pub const RESTORE_ANY_NODE: &str = "--any-node";
+/// The commands and the option that take, list or restore the snapshots of a stack.
+pub const STACK_SNAPSHOTS: &str = "a stack's snapshot";
 
 /// The options that need level 14.
-const LEVEL_14: [&str; 2] = [RESTORE_STACK, RESTORE_UNDO];
+const LEVEL_14: [&str; 4] = [RESTORE_ANY_NODE, RESTORE_STACK, RESTORE_UNDO, STACK_SNAPSHOTS];
 
 /// The options that need level 13.
 const LEVEL_13: [&str; 13] = [

@@ -1,7 +1,7 @@
 //! `stack deploy`.
 
 use super::{
-    Session, anonymous_volumes,
+    Session, anonymous_volumes, backups,
     build::{Overrides, Plan},
     converge::Wait,
     diff, images, left_over, project, project_files, release, rollback,
@@ -19,7 +19,7 @@ use crate::{
         json, stack_changes, start_first,
     },
 };
-use docker_core::feature_level::STACK_TTL;
+use docker_core::feature_level::{STACK_SNAPSHOTS, STACK_TTL};
 use proto::{
     network_promotion::promote,
     wire::{ApplyStackRequest, ApplyStackResponse, StackSpec},
@@ -73,7 +73,8 @@ async fn apply(
     request.replaced_containers = replaced.iter().map(|container| container.id.clone()).collect();
     request.release = Some(release::options(&client, &args.release, &read.checkout.directory).await?);
     request.ttl_ms = args.ttl;
-    cluster_support::require(&client, args.ttl.map(|_| STACK_TTL).as_slice()).await?;
+    let options = args.ttl.map(|_| STACK_TTL).into_iter().chain(args.snapshot.then_some(STACK_SNAPSHOTS));
+    cluster_support::require(&client, &Vec::from_iter(options)).await?;
     read.require_support(&client, request.spec.get_or_insert_default()).await?;
     let archives = project_files::plan(session, &client, &read, &mut request, &args.project_files).await?;
     cluster_support::warn_of_mtus(session, &client, &request.spec.get_or_insert_default().networks).await;
@@ -113,6 +114,10 @@ async fn apply(
         return diff::show(session, &client, &read, request).await.map(|_| None);
     }
     project_files::send(session, &client, &read.stack, archives).await?;
+    if args.snapshot {
+        request.release.get_or_insert_default().snapshot =
+            Box::pin(backups::before_deployment(session, &read.stack)).await?;
+    }
     *takeover = Takeover::prepare(session, &client, &read, &request, &replaced).await?;
     if let Some(takeover) = takeover {
         takeover.stop(session, &client, &read, &request).await?;

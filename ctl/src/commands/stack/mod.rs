@@ -1,6 +1,7 @@
 //! `shoal stack`.
 
 mod anonymous_volumes;
+mod backups;
 mod build;
 mod config;
 mod converge;
@@ -33,7 +34,7 @@ pub use takeover::TakeoverError;
 use super::{Session, task_list};
 use crate::{args::stack::StackCommand, error::CliError};
 
-/// Carries a command out.
+/// Runs a subcommand.
 pub async fn run(session: &Session, command: StackCommand) -> Result<(), CliError> {
     match command {
         StackCommand::Deploy(args) => deploy::run(session, *args).await,
@@ -45,6 +46,9 @@ pub async fn run(session: &Session, command: StackCommand) -> Result<(), CliErro
         StackCommand::Logs(args) => logs::run(session, args).await,
         StackCommand::History(args) => history::run(session, args).await,
         StackCommand::Rollback(args) => rollback::run(session, args).await,
+        StackCommand::Snapshot(args) => backups::snapshot(session, args).await,
+        StackCommand::Snapshots(args) => backups::list(session, args).await,
+        StackCommand::Restore(args) => backups::restore(session, args).await,
         StackCommand::Rm(args) => rm::run(session, args).await,
     }
 }

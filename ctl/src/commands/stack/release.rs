@@ -38,6 +38,7 @@ pub async fn options(
         commit: git::commit(Path::new(directory)).await.unwrap_or_default(),
         rollback_on_failure: args.rollback_on_failure,
         cancel_running: args.cancel_running,
+        snapshot: String::new(),
     })
 }
 

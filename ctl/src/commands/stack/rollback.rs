@@ -1,6 +1,6 @@
 //! `stack rollback`, and the rollback that follows a failed deployment.
 
-use super::{Session, converge::Wait, deploy, release};
+use super::{Session, backups, converge::Wait, deploy, release};
 use crate::{
     args::{service::WaitArgs, stack::RollbackArgs},
     client::Client,
@@ -64,6 +64,7 @@ async fn follow(
         "Release {} restores release {}. No step runs again, and no data in volumes changes: migrations are not undone.",
         rollback.number, rollback.restores
     ));
+    backups::suggest_restore(session, client, &spec.name, &rollback).await;
     if args.is_detached() {
         return Ok(DeployOutcome::Running);
     }

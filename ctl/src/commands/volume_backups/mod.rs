@@ -18,7 +18,7 @@ pub async fn overview(client: &Client) -> Result<ListVolumeBackupsResponse, Stat
 }
 
 /// Converts the error of an RPC that older managers lack.
-fn rejection(status: Status) -> CliError {
+pub fn rejection(status: Status) -> CliError {
     CliError::cluster(match status.code() {
         Code::Unimplemented => Status::failed_precondition(
             "the cluster cannot back up or move volumes yet: upgrade all managers",

@@ -9,7 +9,8 @@ use crate::{
     output::{progress::Goal, quote, screen, volume_operations},
 };
 use proto::wire::{
-    ListServicesRequest, StartVolumeOperationRequest, VolumeOperation, VolumeOperationRequest,
+    ListServicesRequest, StartVolumeOperationRequest, StartVolumeOperationResponse, VolumeOperation,
+    VolumeOperationRequest,
     start_volume_operation_request::{Kind, Move},
 };
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -54,7 +55,14 @@ impl<'a> Operations<'a> {
         let (volume, node) = (volume.to_owned(), node.unwrap_or_default());
         let request = StartVolumeOperationRequest { volume, node, kind: Some(kind) };
         let started = self.client.volume_backups().start_volume_operation(request).await;
-        let started = started.map_err(rejection)?.into_inner();
+        self.finish(started.map_err(rejection)?.into_inner()).await
+    }
+
+    /// Follows an operation that has started, and returns it once it has succeeded.
+    pub async fn finish(
+        &mut self,
+        started: StartVolumeOperationResponse,
+    ) -> Result<VolumeOperation, CliError> {
         started.warnings.iter().for_each(|warning| self.session.printer.warning(warning));
         let operation = started.operation.unwrap_or_default();
         if let Some(at) = operation.snapshot_created_at {

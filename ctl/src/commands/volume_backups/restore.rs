@@ -12,7 +12,7 @@ use crate::{
     error::CliError,
     output::volume_operations::snapshot_with_age,
 };
-use docker_core::feature_level::{RESTORE_STACK, RESTORE_UNDO};
+use docker_core::feature_level::{RESTORE_ANY_NODE, RESTORE_STACK, RESTORE_UNDO};
 use proto::wire::{
     VolumeSnapshotSelector,
     start_volume_operation_request::{Kind, Restore},
@@ -31,11 +31,13 @@ pub async fn run(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
         return download(session, selector, (path != Path::new("-")).then_some(path)).await;
     }
     let new_name = args.new_name.clone().unwrap_or_default();
-    let options = [(args.undo, RESTORE_UNDO), (args.stack.is_some(), RESTORE_STACK)];
+    let options =
+        [(args.undo, RESTORE_UNDO), (args.stack.is_some(), RESTORE_STACK), (args.any_node, RESTORE_ANY_NODE)];
     let options =
         Vec::from_iter(options.into_iter().filter_map(|(is_used, option)| is_used.then_some(option)));
     let (to_node, stack) = (args.node.unwrap_or_default(), args.stack.unwrap_or_default());
-    let restore = Restore { snapshot, new_name, to_node, stack, undo: args.undo };
+    let restore =
+        Restore { snapshot, new_name, to_node, stack, undo: args.undo, may_leave_node: args.any_node };
     let mut operations = Operations::connect(session).await?;
     cluster_support::require(&operations.client, &options).await?;
     let restored = operations.run(&args.name, args.from, Kind::Restore(restore)).await?;

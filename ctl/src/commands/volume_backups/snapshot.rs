@@ -44,7 +44,11 @@ pub async fn run(session: &Session, command: SnapshotCommand) -> Result<(), CliE
 }
 
 async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
-    let request = ListVolumeBackupsRequest { volume: args.name.unwrap_or_default(), all_snapshots: true };
+    let request = ListVolumeBackupsRequest {
+        volume: args.name.unwrap_or_default(),
+        all_snapshots: true,
+        ..Default::default()
+    };
     let mut backups = session.client().await?.volume_backups();
     let listed = backups.list_volume_backups(request).await.map_err(rejection)?.into_inner();
     let format = listing::Format::choose(&LISTING, args.format.as_deref(), args.quiet);

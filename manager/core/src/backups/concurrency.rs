@@ -30,11 +30,11 @@ pub(super) fn snapshot_start(state: &State, owner: &Owner, node: NodeId) -> Time
     let mut ends = Vec::from_iter(running.map(|it| {
         (
             if runs_foreign_commands(state, it, owner) { it.started_at + COMMAND_TURN } else { NEVER },
-            it.source,
+            it.volumes.iter().any(|volume| it.part_of(volume).source == node),
         )
     }));
     ends.sort_by_key(|(end, _)| Reverse(*end));
-    let on_node = ends.iter().filter(|(_, source)| *source == node).nth(SNAPSHOTS_PER_NODE_MAX - 1);
+    let on_node = ends.iter().filter(|(_, is_on_node)| *is_on_node).nth(SNAPSHOTS_PER_NODE_MAX - 1);
     on_node.into_iter().chain(ends.get(SNAPSHOTS_MAX - 1)).map(|(end, _)| *end).max().unwrap_or_default()
 }
 
@@ -56,6 +56,7 @@ fn runs_foreign_commands(state: &State, operation: &Operation, owner: &Owner) ->
     matches!(operation.kind, OperationKind::Snapshot { .. })
         && operation.volumes.iter().any(|volume| {
             volume.owner != *owner
-                && policy_of(state, &volume.name, operation.source).is_some_and(BackupPolicy::has_commands)
+                && policy_of(state, &volume.name, operation.part_of(volume).source)
+                    .is_some_and(BackupPolicy::has_commands)
         })
 }

@@ -1,6 +1,6 @@
 //! Why a request or a transition is rejected.
 
-use super::plan::NAME_BYTES_MAX;
+use super::{plan::NAME_BYTES_MAX, stacks::STACK_VOLUMES_MAX};
 use crate::queries::{backups::Busy, find::FindError};
 use proto::model::{Name, volume_backup::BackupPolicyError};
 
@@ -139,6 +139,50 @@ pub enum BackupError {
         "several services write to volume {0}: set `service` in its backup policy to the one that runs the commands"
     )]
     SeveralWriters(String),
+    #[error(
+        "stacks cannot be snapshotted or restored yet: upgrade all managers, and finalize the upgrade; or use `shoal volume snapshot` and `restore`"
+    )]
+    NoStackOperations,
+    #[error("node {0} cannot take part in the snapshot or restore of a stack: upgrade it")]
+    OldStackNode(String),
+    #[error("stack {0} is outside your stacks")]
+    StackDenied(String),
+    #[error("stack {0} was not found: list the stacks with `shoal stack ls`, or deploy it first")]
+    NoStack(String),
+    #[error("stack {0} has no volume to take a snapshot of: see `shoal volume ls --cluster`")]
+    NoStackVolumes(String),
+    #[error(
+        "stack {0} has more than {STACK_VOLUMES_MAX} volumes: give those that it can do without the backup policy `off`"
+    )]
+    TooManyVolumes(String),
+    #[error("stack {0} has no such snapshot: list them with `shoal stack snapshots {0}`")]
+    NoStackSnapshot(String),
+    #[error(
+        "the last snapshot of all volumes of stack {stack} is {gap} older than the last of volume {volume}: use --snapshot \
+         {shared} for one instant, or --snapshot {newest} for the closest of each volume"
+    )]
+    StaleInstant { stack: String, volume: String, gap: String, shared: String, newest: String },
+    #[error(
+        "snapshot {id} of volume {volume} is a dump, which only its database can load: read it with `shoal volume restore \
+         --snapshot {id} -o FILE {volume}`, and restore the other volumes with `shoal volume restore`"
+    )]
+    StackDump { volume: String, id: String },
+    #[error("stack {0} has no restore to undo: none of its volumes has a `.replaced-TIME` copy on its node")]
+    NoStackUndo(String),
+    #[error(
+        "stacks {from} and {stack} both mount volume {volume}, so a clone would change {from}: give {stack} its own"
+    )]
+    SharedVolume { volume: String, from: String, stack: String },
+    #[error(
+        "no volume of stack {stack} has the key or the mount of a volume of stack {from}: deploy both from the same Compose file"
+    )]
+    NothingToClone { from: String, stack: String },
+    #[error("volume {0} does not exist yet: start its service once, and retry")]
+    NotCreated(String),
+    #[error(
+        "the node of volume {0} was removed during the switch, and only the other volumes were restored: restore the stack again"
+    )]
+    RemovedInSwitch(String),
     #[error("job {0} is running on the volume: retry when it has finished")]
     JobRunning(Name),
     #[error("the tasks that mount volume {0} have not stopped: check them with `shoal service ps`")]
@@ -172,6 +216,9 @@ impl BackupError {
             | Self::NoSnapshots(_)
             | Self::NoSnapshot { .. }
             | Self::NoOperation(_)
+            | Self::NoStack(_)
+            | Self::NoStackVolumes(_)
+            | Self::NoStackSnapshot(_)
             | Self::Node(FindError::NotFound { .. }) => ErrorKind::NotFound,
             Self::Invalid(_)
             | Self::InvalidName(_)
@@ -179,7 +226,9 @@ impl BackupError {
             | Self::InvalidPolicy { .. }
             | Self::Node(_)
             | Self::AmbiguousSnapshot(_) => ErrorKind::Invalid,
-            Self::Denied(_) | Self::HostDenied(_) | Self::DefaultDenied => ErrorKind::Denied,
+            Self::Denied(_) | Self::StackDenied(_) | Self::HostDenied(_) | Self::DefaultDenied => {
+                ErrorKind::Denied
+            }
             _ => ErrorKind::Precondition,
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{
     BackupError, finish, mounts::tasks_using, phases::awaits_retirement, select::is_ready,
-    switch::overwritten_directory,
+    status::target_names, switch::overwritten_directory,
 };
 use crate::{
     Decision,
@@ -16,7 +16,7 @@ use crate::{
             nodes::hostname,
             tasks::{is_live, is_lost},
         },
-        invariants::holds::is_holding,
+        invariants::holds::{held_volumes, is_holding},
         records::backups::{Operation, OperationKind, Phase},
     },
 };
@@ -28,13 +28,14 @@ use std::{collections::BTreeSet, time::Duration};
 /// The limit of a final pass, which reads every changed file.
 const FINAL_PASS_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 /// The limit of a commit or a retirement, which only rename directories.
-const RENAME_TIMEOUT: Duration = Duration::from_secs(600);
+pub(super) const RENAME_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long one volume may delay the scheduled snapshot of its stack. After that, each is taken separately.
+const STACK_CAPTURE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// Returns the tasks that must stop for an operation, with duplicates.
 pub(super) fn held_tasks<'a>(state: &'a State, operation: &Operation) -> Vec<&'a Task> {
-    let names = operation.volumes.iter().map(|volume| operation.target_name(volume));
-    names
-        .flat_map(|name| [operation.source, operation.target].map(|node| tasks_using(state, name, node)))
+    held_volumes(operation)
+        .flat_map(|(name, nodes)| nodes.map(|node| tasks_using(state, name, node)))
         .flatten()
         .collect()
 }
@@ -43,12 +44,14 @@ pub(super) fn held_tasks<'a>(state: &'a State, operation: &Operation) -> Vec<&'a
 /// accepts a task on a node that is down, whose copy it gives up.
 pub fn has_stopped(state: &State, operation: &Operation) -> bool {
     let is_restore = matches!(operation.kind, OperationKind::Restore { .. });
-    let is_given_up = |task: &Task| {
-        is_restore && task.node != Some(operation.target) && is_lost(state, task) && !is_live(task)
+    let has_ended = |part: &Operation| {
+        held_tasks(state, part).into_iter().all(|task| {
+            is_restore && task.node != Some(part.target) && is_lost(state, task) && !is_live(task)
+        })
     };
     is_holding(operation)
         && lost_node(state, operation).is_none()
-        && held_tasks(state, operation).into_iter().all(is_given_up)
+        && operation.parts().iter().all(|part| has_ended(part))
 }
 
 /// Fails the operations that cannot continue, and replaces the tasks of held volumes. That counts as no restart.
@@ -104,18 +107,23 @@ pub(crate) fn decide(state: &State, now: Timestamp, liveness: &Liveness, ids: &m
 
 /// Returns a node that an operation needs, and that is down or removed. After its final pass, a move no longer needs the source.
 fn lost_node(state: &State, operation: &Operation) -> Option<NodeId> {
-    let source = (operation.kind == OperationKind::Move && operation.phase < Phase::Switching)
-        .then_some(operation.source);
+    let needs_source = operation.kind == OperationKind::Move && operation.phase < Phase::Switching;
     // A snapshot that has reached one holder can still reach the others.
-    let target =
-        (operation.kind.touches_volumes() && operation.phase != Phase::Storing).then_some(operation.target);
-    source.into_iter().chain(target).find(|&node| !is_ready(state, node))
+    let needs_target =
+        operation.kind.touches_volumes() && operation.phase != Phase::Storing && !operation.rolls_forward();
+    let parts = operation.volumes.iter().map(|volume| operation.part_of(volume));
+    let nodes = parts.flat_map(|it| [needs_source.then_some(it.source), needs_target.then_some(it.target)]);
+    nodes.flatten().find(|&node| !is_ready(state, node))
 }
 
 /// Returns how long an operation may stay in its phase, and the error after that.
 fn time_limit(state: &State, operation: &Operation) -> Option<(Duration, BackupError)> {
-    let timed_out = || BackupError::TimedOut(hostname(state, operation.target));
+    let timed_out = || BackupError::TimedOut(target_names(state, operation));
     match operation.phase {
+        _ if operation.rolls_forward() => None,
+        Phase::Running if operation.is_scheduled && operation.stack.is_some() => {
+            Some((STACK_CAPTURE_TIMEOUT, timed_out()))
+        }
         Phase::Queued if awaits_retirement(state, operation) => Some((RENAME_TIMEOUT, timed_out())),
         Phase::Switching if overwritten_directory(state, operation).is_some() => {
             Some((FINAL_PASS_TIMEOUT, timed_out()))

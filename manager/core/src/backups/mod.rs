@@ -11,6 +11,7 @@
 //! | `select` | finding the volumes and snapshots that a user may reach |
 //! | `plan` | validating and planning an operation |
 //! | `restore` | planning a restore or its undo |
+//! | `stacks` | the snapshots and restores of a whole stack |
 //! | `relocation` | which volumes change nodes together, and where to |
 //! | `schedule` | which snapshots and maintenance are due |
 //! | `concurrency` | how many operations run at once |
@@ -45,6 +46,7 @@ mod retention;
 mod runners;
 mod schedule;
 mod select;
+mod stacks;
 mod status;
 mod switch;
 #[cfg(test)]
@@ -57,9 +59,10 @@ pub use data_loss::loss_warning;
 pub use error::{BackupError, ErrorKind};
 pub(crate) use holds::decide;
 pub use holds::has_stopped;
-pub use mounts::command_task;
+pub use mounts::{command_task, mounting_services};
 pub use phases::{
-    abandon_operations, advance, cancel, finish, may_begin, needs_after_hook, record_discarded,
+    abandon_operations, advance, cancel, finish, may_begin, needs_after_hook, nodes_with_leftovers,
+    record_discarded,
 };
 pub use plan::{Planned, start};
 pub use policy::{declare_policies, moves_with_node, policy_of, set_policy};
@@ -68,7 +71,8 @@ pub use retention::{expire_with, expired};
 pub use runners::runners;
 pub use schedule::{Due, check_part, next_due};
 pub use select::{find_operation, find_snapshot, outdated_sets};
-pub use status::{describe, list};
+pub use stacks::{restored_volumes, start_for_stack};
+pub use status::{describe, list, target_names};
 pub use switch::{
     bound_directory, due_retirements, overwrites, record_removed, record_renamed, replaced_name, switch,
 };

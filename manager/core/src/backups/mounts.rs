@@ -9,7 +9,7 @@ use crate::state::{
         tasks::{holds_node, is_live, runs},
     },
     invariants::holds::Mounter,
-    records::volumes::Owner,
+    records::{backups::Operation, volumes::Owner},
 };
 use proto::model::{BackupMode, BackupPolicy, NodeId, Task, TaskId, stack::stack_of};
 use std::collections::BTreeSet;
@@ -79,4 +79,11 @@ pub fn command_task(
         return Err(BackupError::SeveralWriters(name.to_owned()));
     }
     Ok(Some(first.id))
+}
+
+/// Returns the services that mount the volumes of an operation on their sources.
+pub fn mounting_services(state: &State, operation: &Operation) -> Vec<String> {
+    let slots =
+        operation.volumes.iter().flat_map(|it| mounters(state, &it.name, operation.part_of(it).source));
+    service_names(&Vec::from_iter(slots))
 }

@@ -3,14 +3,19 @@
 //! Until the switch is committed, the bindings name the source, so a failure only has to end the hold.
 
 use super::{
-    BackupError, has_stopped, holds::held_tasks, policy_of, relocation, switch::retirement, transaction,
+    BackupError, destinations, has_stopped, holds::held_tasks, policy_of, relocation, switch::retirement,
+    transaction,
 };
 use crate::state::{
     State, Transaction,
     derived::tasks::is_lost,
-    records::backups::{BackupChange, Operation, OperationId, OperationKind, Phase, Retirement},
+    records::backups::{
+        BackupChange, BackupSet, Operation, OperationId, OperationKind, OperationVolume, Part, Phase,
+        Retirement,
+    },
 };
-use proto::model::{BackupMode, Timestamp, cluster::STORAGE_LEVEL};
+use proto::model::{BackupPolicy, NodeId, Timestamp, cluster::STORAGE_LEVEL};
+use std::collections::BTreeSet;
 
 /// Errors quote the output of commands, and are replicated.
 const ERROR_CHARS_MAX: usize = 2000;
@@ -34,15 +39,15 @@ pub fn may_begin(state: &State, operation: &Operation) -> bool {
 
 /// Returns whether a snapshot must wait for a failed one's `after` command, which would undo its own `before`.
 fn awaits_after_hook(state: &State, operation: &Operation) -> bool {
-    matches!(operation.kind, OperationKind::Snapshot { .. })
-        && state.backups().operations.values().any(|other| {
-            other.source == operation.source
-                && other.conflicts_with(operation)
-                && needs_after_hook(state, other)
+    let failed = state.backups().operations.values().filter(|it| it.error.is_some() && it.has_leftovers);
+    operation.kind.mode().is_some()
+        && failed.flat_map(|it| it.parts()).any(|other| {
+            needs_after_hook(state, &other)
+                && operation.parts().iter().any(|it| other.source == it.source && other.conflicts_with(it))
         })
 }
 
-/// Returns whether a failed or canceled snapshot may have run `before` without `after`. [`record_discarded`] ends that.
+/// Returns whether a part of a failed or canceled snapshot may have run `before` without `after`. [`record_discarded`] ends that.
 pub fn needs_after_hook(state: &State, operation: &Operation) -> bool {
     matches!(operation.kind, OperationKind::Snapshot { .. })
         && operation.error.is_some()
@@ -57,7 +62,7 @@ pub(super) fn awaits_retirement(state: &State, operation: &Operation) -> bool {
         && operation
             .volumes
             .iter()
-            .any(|it| state.backups().is_retiring(operation.target_name(it), operation.target))
+            .any(|it| state.backups().is_retiring(operation.target_name(it), operation.part_of(it).target))
 }
 
 /// Moves an operation to its next phase. The transaction is empty if it is in that phase already.
@@ -68,8 +73,7 @@ pub fn advance(
     now: Timestamp,
 ) -> Result<Transaction, BackupError> {
     let operation = find(state, id)?;
-    let switches = operation.kind.switches();
-    let stops = switches || operation.kind == OperationKind::Snapshot { mode: BackupMode::Stop };
+    let (switches, stops) = (operation.kind.switches(), operation.kind.stops_tasks());
     let is_next = match (operation.phase, phase) {
         (from, to) if from == to => return Ok(Transaction::default()),
         (Phase::Queued, Phase::Running) => may_begin(state, operation),
@@ -87,7 +91,7 @@ pub fn advance(
     }
     // Services and nodes may have changed during the copy.
     if switches && phase >= Phase::Stopping {
-        relocation::check(state, operation, now)?;
+        operation.parts().iter().try_for_each(|part| relocation::check(state, part, now))?;
     }
     // An interrupted job would run twice.
     if phase == Phase::Stopping
@@ -113,7 +117,7 @@ pub fn finish(
     if operation.is_finished() {
         return Ok(Transaction::default());
     }
-    if error.is_none() && operation.kind.switches() {
+    if error.is_none() && operation.kind.switches() || operation.rolls_forward() {
         return Err(BackupError::WrongPhase);
     }
     let error = error.map(shortened);
@@ -143,13 +147,27 @@ pub fn abandon_operations(state: &State, now: Timestamp) -> Transaction {
     transaction(ended.chain(kept).collect())
 }
 
-/// Records that a finished operation's staging directories and dumps are gone.
-pub fn record_discarded(state: &State, id: OperationId) -> Transaction {
-    let operation = state.backups().operation(id).filter(|it| it.is_finished() && it.has_leftovers);
-    transaction(Vec::from_iter(operation.map(|it| put(Operation { has_leftovers: false, ..it.clone() }))))
+/// Records that a finished operation's staging directories and dumps are gone from a node.
+pub fn record_discarded(state: &State, id: OperationId, node: NodeId) -> Transaction {
+    let known = state.backups().operation(id).filter(|it| nodes_with_leftovers(it).contains(&node));
+    let Some(mut operation) = known.cloned() else { return Transaction::default() };
+    operation.has_leftovers = nodes_with_leftovers(&operation).len() > 1;
+    if let Some(scope) = &mut operation.stack {
+        scope.discarded_on.insert(node);
+    }
+    transaction(vec![put(operation)])
 }
 
-/// Returns the changes that finish an operation. A failed switch may have committed data, which no task may find on a new node.
+/// Returns the nodes that may have leftovers of a finished operation.
+pub fn nodes_with_leftovers(operation: &Operation) -> BTreeSet<NodeId> {
+    if !operation.is_finished() || !operation.has_leftovers {
+        return BTreeSet::new();
+    }
+    operation.parts().iter().filter(|part| part.has_leftovers).map(|part| part.target).collect()
+}
+
+/// Returns the changes that finish an operation without a switch. An interrupted one may have committed data, which no task may
+/// find on a new node.
 pub(super) fn end(
     operation: &Operation,
     error: Option<String>,
@@ -157,32 +175,42 @@ pub(super) fn end(
     now: Timestamp,
 ) -> Vec<BackupChange> {
     let mut changes = Vec::new();
-    let is_in_doubt =
-        error.is_some() && operation.phase == Phase::Switching && operation.new_name().is_none();
+    let is_in_doubt = operation.phase == Phase::Switching && operation.new_name().is_none();
     for volume in operation.volumes.iter().filter(|_| is_in_doubt) {
-        if operation.source == operation.target {
+        let Part { source, target, .. } = operation.part_of(volume);
+        if source == target {
             let replaced = super::replaced_name(operation, volume);
             notes.push(format!(
                 "if volume {replaced} exists, it has the previous data, and {} was restored",
                 volume.name
             ));
         } else {
-            changes.push(BackupChange::PutRetirement(retirement(
-                operation,
-                volume,
-                operation.target,
-                "aborted",
-            )));
+            changes.push(BackupChange::PutRetirement(retirement(operation, volume, target, "aborted")));
         }
     }
-    changes.push(put(Operation {
-        phase: Phase::Finished,
-        phase_since: now,
-        error,
-        notes,
-        ..operation.clone()
-    }));
+    changes.push(finished(operation, error, notes, now));
     changes
+}
+
+pub(super) fn finished(
+    operation: &Operation,
+    error: Option<String>,
+    notes: Vec<String>,
+    now: Timestamp,
+) -> BackupChange {
+    put(Operation { phase: Phase::Finished, phase_since: now, error, notes, ..operation.clone() })
+}
+
+/// Returns whether a volume may be the reason why a snapshot failed after its capture.
+fn is_suspect(state: &State, operation: &Operation, volume: &OperationVolume) -> bool {
+    let is_stored = |set: &BackupSet| {
+        let taken = set.snapshot(&volume.snapshot);
+        taken
+            .is_some_and(|it| destinations(state, set).iter().all(|location| it.locations.contains(location)))
+    };
+    !volume.set.and_then(|id| state.backups().set(id)).is_some_and(is_stored)
+        || policy_of(state, &volume.name, operation.part_of(volume).source)
+            .is_some_and(BackupPolicy::has_commands)
 }
 
 fn record_outcome(
@@ -195,7 +223,15 @@ fn record_outcome(
     for volume in &operation.volumes {
         let Some(mut set) = volume.set.and_then(|id| state.backups().set(id)).cloned() else { continue };
         match operation.kind {
+            // The cause may be another volume, so this one's own attempt decides.
+            OperationKind::Snapshot { .. }
+                if operation.stack.is_some() && error.is_some() && operation.phase < Phase::Storing =>
+            {
+                set.is_due_alone = operation.is_scheduled;
+            }
             OperationKind::Snapshot { .. } => {
+                let error =
+                    error.filter(|_| operation.stack.is_none() || is_suspect(state, operation, volume));
                 set.failures = if error.is_some() { set.failures.saturating_add(1) } else { 0 };
                 set.error = error.cloned();
                 // The delay of a retry counts from the failure, however long the attempt took.

@@ -1,14 +1,17 @@
 //! Validates and plans the operations that users request.
 
 use super::{
-    BackupError, cancel, command_task, maintainable,
+    BackupError, cancel, command_task,
+    holds::RENAME_TIMEOUT,
+    maintainable,
     mounts::{mounters, service_names},
+    phases::end,
     policy::placement_warning,
     policy_of, relocation,
     repositories::describe_location,
     select::{
         by_prefix, check_access, check_admin, check_directories, check_level, check_node, find_copy,
-        find_set, owns,
+        find_set, is_ready, owns,
     },
     switch::overwritten_directory,
     transaction,
@@ -38,6 +41,7 @@ use proto::{
         start_volume_operation_request::{Kind, Remove},
     },
 };
+use std::collections::BTreeSet;
 
 /// Leaves room in a file name for the suffix of a repository or a retired copy.
 pub(super) const NAME_BYTES_MAX: usize = 220;
@@ -87,26 +91,7 @@ pub fn start(
         Kind::Verify(_) => planner.verify(name, node)?,
         Kind::Remove(options) => planner.remove(name, node, options)?,
     };
-    for volume in &operation.volumes {
-        check_name(&volume.name)?;
-        if !owns(user, &volume.owner) {
-            return Err(BackupError::Denied(volume.name.clone()));
-        }
-        if operation.kind.touches_volumes() {
-            check_access(state, user, operation.target_name(volume))?;
-        }
-    }
-    overwritten_directory(state, &operation).map_or(Ok(()), |directory| check_admin(user, directory))?;
-    if let Some(other) =
-        state.backups().active().find(|other| !other.is_scheduled && other.conflicts_with(&operation))
-    {
-        return Err(Busy::of(other).into());
-    }
-    let mut planned = planner.finish(operation);
-    for other in state.backups().active().filter(|other| preempts(&planned.operation, other)) {
-        planned.transaction.changes.extend(cancel(state, other.id, now)?.changes);
-    }
-    Ok(planned)
+    planner.admit(operation)
 }
 
 /// Returns whether a user's operation cancels a scheduled one instead of waiting for it. Maintenance resumes later, and a restore
@@ -116,6 +101,16 @@ fn preempts(operation: &Operation, other: &Operation) -> bool {
         && other.conflicts_with(operation)
         && (other.kind == OperationKind::Maintenance
             || operation.kind == OperationKind::Restore { new_name: None } && other.kind.touches_volumes())
+}
+
+/// Returns whether a stack's restore replaces an earlier one that cannot complete its switch.
+fn supersedes(state: &State, operation: &Operation, other: &Operation, now: Timestamp) -> bool {
+    let stack = |it: &Operation| it.stack.as_ref().map(|scope| scope.name.clone());
+    operation.kind.switches()
+        && other.rolls_forward()
+        && stack(operation) == stack(other)
+        && (now.since(other.phase_since) >= RENAME_TIMEOUT
+            || other.parts().iter().any(|part| !is_ready(state, part.target)))
 }
 
 /// Builds one operation, and the changes to its sets.
@@ -131,6 +126,38 @@ pub(super) struct Planner<'a> {
 impl<'a> Planner<'a> {
     pub fn new(state: &'a State, user: Option<&'a User>, now: Timestamp, ids: &'a mut dyn IdSource) -> Self {
         Self { state, user, now, ids, changes: Vec::new(), warnings: Vec::new() }
+    }
+
+    /// Checks that the user may run an operation now, and ends those that it displaces.
+    pub(super) fn admit(mut self, mut operation: Operation) -> Result<Planned, BackupError> {
+        let (state, user, now) = (self.state, self.user, self.now);
+        for volume in &operation.volumes {
+            check_name(&volume.name)?;
+            if !owns(user, &volume.owner) {
+                return Err(BackupError::Denied(volume.name.clone()));
+            }
+            if operation.kind.touches_volumes() {
+                check_access(state, user, operation.target_name(volume))?;
+            }
+        }
+        overwritten_directory(state, &operation).map_or(Ok(()), |directory| check_admin(user, directory))?;
+        let mut displaced = Vec::new();
+        for other in state.backups().active() {
+            if supersedes(state, &operation, other, now) {
+                let error = Some("another restore of the stack superseded it".to_owned());
+                displaced.extend(transaction(end(other, error, Vec::new(), now)).changes);
+                operation.stack.get_or_insert_default().inherits_hold = true;
+            } else if preempts(&operation, other) {
+                displaced.extend(cancel(state, other.id, now)?.changes);
+            } else if !other.is_scheduled && other.conflicts_with(&operation) {
+                return Err(Busy::of(other).into());
+            }
+        }
+        let mut seen = BTreeSet::new();
+        self.warnings.retain(|warning| seen.insert(warning.clone()));
+        let mut planned = self.finish(operation);
+        planned.transaction.changes.extend(displaced);
+        Ok(planned)
     }
 
     pub fn finish(mut self, operation: Operation) -> Planned {
@@ -164,6 +191,7 @@ impl<'a> Planner<'a> {
             error: None,
             notes: Vec::new(),
             has_leftovers: false,
+            stack: None,
         }
     }
 
@@ -183,6 +211,17 @@ impl<'a> Planner<'a> {
         mode: Option<i32>,
     ) -> Result<Operation, BackupError> {
         let copy = self.reachable_copy(name, node)?;
+        let mode = self.checked_mode(copy, mode)?;
+        Ok(self.snapshot(copy, mode))
+    }
+
+    /// Checks that a copy can get a snapshot now, and returns its mode: the requested one, or else that of its policy.
+    pub(super) fn checked_mode(
+        &mut self,
+        copy: &VolumeRecord,
+        mode: Option<i32>,
+    ) -> Result<BackupMode, BackupError> {
+        let name = copy.name.as_str();
         let mut policy = policy_of(self.state, name, copy.node).cloned().unwrap_or_default();
         if let Some(mode) = mode {
             policy.mode = BackupMode::try_from(mode)?;
@@ -197,19 +236,29 @@ impl<'a> Planner<'a> {
             return Err(BackupError::TooManySnapshots(name.to_owned()));
         }
         self.warnings.extend(placement_warning(self.state, &policy));
-        Ok(self.snapshot(copy, policy.mode))
+        Ok(policy.mode)
     }
 
     /// Plans a snapshot of a copy and of those that are captured with it.
     pub fn snapshot(&mut self, copy: &'a VolumeRecord, mode: BackupMode) -> Operation {
-        let mut operation = self.operation(OperationKind::Snapshot { mode }, Vec::new(), copy.node);
+        let copies = Vec::from_iter(captured_with(self.state, copy, mode).into_iter().map(|it| (it, mode)));
+        self.snapshot_of(&copies, mode)
+    }
+
+    /// Plans one snapshot of some copies, each in its own mode.
+    pub(super) fn snapshot_of(
+        &mut self,
+        copies: &[(&'a VolumeRecord, BackupMode)],
+        mode: BackupMode,
+    ) -> Operation {
+        let mut operation = self.operation(OperationKind::Snapshot { mode }, Vec::new(), copies[0].0.node);
         let mut stopped = Vec::new();
-        for copy in captured_with(self.state, copy, mode) {
+        for &(copy, mode) in copies {
             let known = set_of(self.state, copy).cloned();
             let mut set =
                 known.unwrap_or_else(|| BackupSet::new(Id::from_bits(self.ids.next_bits()), copy, self.now));
             (set.node, set.hostname, set.attempted_at) = (copy.node, copy.hostname.clone(), Some(self.now));
-            set.is_expired = false;
+            (set.is_expired, set.is_due_alone) = (false, false);
             operation.volumes.push(volume_of(&set, &operation.id.short(SNAPSHOT_ID_CHARS)));
             self.changes.push(BackupChange::PutSet(Box::new(set)));
             if mode == BackupMode::Stop {
@@ -228,14 +277,7 @@ impl<'a> Planner<'a> {
         let mut volumes = Vec::new();
         for name in relocation::group(state, name, copy.node) {
             let copy = state.volume(&name, copy.node).ok_or_else(|| BackupError::NoVolume(name.clone()))?;
-            let set = set_of(state, copy).map(|set| set.id);
-            volumes.push(OperationVolume {
-                name,
-                owner: copy.owner.clone(),
-                set,
-                snapshot: String::new(),
-                from_volume: None,
-            });
+            volumes.push(OperationVolume::new(&name, &copy.owner, set_of(state, copy).map(|set| set.id)));
         }
         let operation = self.operation(OperationKind::Move, volumes, copy.node);
         relocation::place(state, operation, target, self.now)
@@ -304,11 +346,8 @@ pub(super) fn is_removable(state: &State, set: &BackupSet) -> bool {
 
 pub(super) fn volume_of(set: &BackupSet, snapshot: &str) -> OperationVolume {
     OperationVolume {
-        name: set.name.clone(),
-        owner: set.owner.clone(),
-        set: Some(set.id),
         snapshot: snapshot.to_owned(),
-        from_volume: None,
+        ..OperationVolume::new(&set.name, &set.owner, Some(set.id))
     }
 }
 

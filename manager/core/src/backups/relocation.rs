@@ -94,15 +94,21 @@ pub(super) fn place(
     Err(first_error.unwrap_or_else(|| BackupError::NoTarget(operation.volumes[0].name.clone())))
 }
 
-fn candidates(state: &State, operation: &Operation) -> Vec<NodeId> {
+/// Returns the nodes to try as the target, the best first.
+pub(super) fn candidates(state: &State, operation: &Operation) -> Vec<NodeId> {
     let slots = moved_slots(state, operation);
     let mut nodes =
         Vec::from_iter(state.nodes().filter(|node| node.id != operation.source && takes_tasks(node)));
     nodes.sort_by_cached_key(|node| {
         let is_excluded =
             slots.iter().any(|it| placement::first_unmet(node, &it.spec.task.constraints).is_some());
-        let arriving =
-            state.backups().active().filter(|it| it.kind.switches() && it.target == node.id).count();
+        let arriving = state
+            .backups()
+            .active()
+            .filter(|it| {
+                it.kind.switches() && it.volumes.iter().any(|volume| it.part_of(volume).target == node.id)
+            })
+            .count();
         (is_excluded, arriving + state.tasks_on(node.id).filter(|task| is_live(task)).count())
     });
     nodes.iter().take(TRIALS_MAX).map(|node| node.id).collect()
@@ -112,7 +118,7 @@ fn moved_slots<'a>(state: &'a State, operation: &Operation) -> Vec<Mounter<'a>> 
     operation.volumes.iter().flat_map(|it| mounters(state, &it.name, operation.source)).collect()
 }
 
-/// Checks that the target of a restore or move can take the volumes, and run their services.
+/// Checks that the target of one part of a restore or move can take the volumes, and run their services.
 pub(super) fn check(state: &State, operation: &Operation, now: Timestamp) -> Result<(), BackupError> {
     let (source, target) = (operation.source, operation.target);
     check_node(state, target)?;

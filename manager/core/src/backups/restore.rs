@@ -12,10 +12,11 @@ use super::{
 use crate::{
     queries::backups::{copy_of, is_per_node, set_of},
     state::{
+        State,
         derived::nodes::hostname,
         records::{
             backups::{Operation, OperationKind, OperationVolume, Snapshot},
-            volumes::Owner,
+            volumes::{Owner, VolumeRecord},
         },
     },
 };
@@ -61,7 +62,8 @@ impl Planner<'_> {
             volumes[0].owner = Owner::Stack(stack.to_string());
         }
         // A node that is down may only be restarting, so leaving it is the user's decision.
-        let stays = is_ready(state, source) || (state.node(source).is_some() && new_name.is_none());
+        let stays = is_ready(state, source)
+            || (state.node(source).is_some() && new_name.is_none() && !options.may_leave_node);
         let target = requested.or(stays.then_some(source));
         if new_name.is_none() {
             check_whole(state, name, source)?;
@@ -84,12 +86,7 @@ impl Planner<'_> {
             for other in relocation::group(state, name, source).iter().skip(1) {
                 volumes.push(self.companion(name, other, source, snapshot, options.snapshot.is_empty())?);
             }
-            if state.node(source).is_some() && state.volume(name, source).is_some() {
-                self.warnings.push(format!(
-                    "node {} is down, and may still run the old task: when it returns, it stops the task and keeps its data as {name}.diverged-TIME",
-                    hostname(state, source)
-                ));
-            }
+            self.warnings.extend(divergence_warning(state, name, source));
         } else if target == Some(source) {
             self.warn_of_companions(name, source, snapshot);
         }
@@ -111,28 +108,11 @@ impl Planner<'_> {
         if !state.manages_directories(copy.node) {
             return Err(BackupError::NoUndo(copy.hostname.clone()));
         }
-        let prefix = replaced_prefix(name);
-        // The rest of the name is a time that sorts.
-        let replaced = state.volumes_from(&prefix).filter(|it| {
-            it.node == copy.node
-                && it.owner == copy.owner
-                && it.name[prefix.len()..].bytes().all(|byte| byte == b'-' || byte.is_ascii_digit())
-        });
-        let replaced = replaced.last().ok_or_else(|| BackupError::NothingReplaced(name.to_owned()))?;
-        if let Some(service) = service_names(&mounters(state, &replaced.name, copy.node)).pop() {
-            return Err(BackupError::ReplacedInUse { volume: replaced.name.clone(), service });
-        }
-        let volume = OperationVolume {
-            name: name.to_owned(),
-            owner: copy.owner.clone(),
-            set: set_of(state, copy).map(|set| set.id),
-            snapshot: String::new(),
-            from_volume: Some(replaced.name.clone()),
-        };
+        let replaced =
+            last_replaced(state, copy).ok_or_else(|| BackupError::NothingReplaced(name.to_owned()))?;
+        let (volume, note) = undone(state, copy, replaced)?;
         let operation = self.operation(OperationKind::Restore { new_name: None }, vec![volume], copy.node);
-        let notes =
-            vec![format!("{name} has the data of volume {}, which stays until you remove it", replaced.name)];
-        relocation::place(state, Operation { notes, ..operation }, Some(copy.node), self.now)
+        relocation::place(state, Operation { notes: vec![note], ..operation }, Some(copy.node), self.now)
     }
 
     /// Names the volumes that are mounted together with one, and keep their current data while it returns to a snapshot.
@@ -193,4 +173,39 @@ impl Planner<'_> {
         }
         Ok(volume_of(set, &snapshot.id))
     }
+}
+
+/// Returns the warning for a copy that is given up because its node is down.
+pub(super) fn divergence_warning(state: &State, name: &str, node: NodeId) -> Option<String> {
+    (state.node(node).is_some() && state.volume(name, node).is_some()).then(|| format!(
+        "node {} is down, and may still run the old task: when it returns, it stops the task and keeps its data as {name}.diverged-TIME",
+        hostname(state, node)
+    ))
+}
+
+/// Returns the volume with the data that the last restore of a copy replaced.
+pub(super) fn last_replaced<'a>(state: &'a State, copy: &VolumeRecord) -> Option<&'a VolumeRecord> {
+    let prefix = replaced_prefix(&copy.name);
+    // The rest of the name is a time that sorts.
+    let replaced = state.volumes_from(&prefix).filter(|it| {
+        it.node == copy.node
+            && it.owner == copy.owner
+            && it.name[prefix.len()..].bytes().all(|byte| byte == b'-' || byte.is_ascii_digit())
+    });
+    replaced.last()
+}
+
+/// Returns a copy's entry in the restore that returns it to its replaced data, and a note for the user.
+pub(super) fn undone(
+    state: &State,
+    copy: &VolumeRecord,
+    replaced: &VolumeRecord,
+) -> Result<(OperationVolume, String), BackupError> {
+    if let Some(service) = service_names(&mounters(state, &replaced.name, copy.node)).pop() {
+        return Err(BackupError::ReplacedInUse { volume: replaced.name.clone(), service });
+    }
+    let volume = OperationVolume::new(&copy.name, &copy.owner, set_of(state, copy).map(|set| set.id));
+    let note =
+        format!("{} has the data of volume {}, which stays until you remove it", copy.name, replaced.name);
+    Ok((OperationVolume { from_volume: Some(replaced.name.clone()), ..volume }, note))
 }

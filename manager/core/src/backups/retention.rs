@@ -75,7 +75,8 @@ fn expired_among(
     protected.extend(set.before_loss().map(|it| it.id.as_str()));
     let (mut periods, mut ids) = (BTreeSet::new(), Vec::new());
     for snapshot in past().filter(|it| is_held(it)) {
-        let is_retained = (periods.insert(period(snapshot, now)) || snapshot.is_pinned)
+        // A pinned one displaces no other, which the stack's other volumes may share.
+        let is_retained = (snapshot.is_pinned || periods.insert(period(snapshot, now)))
             && now.since(snapshot.created_at) <= policy.keep;
         if !is_retained && !protected.contains(snapshot.id.as_str()) {
             ids.push(snapshot.id.clone());

@@ -8,6 +8,7 @@ use super::{
     policy_of, replaceable,
     retention::{DAY, HOUR},
     select::check_node,
+    stacks::STACK_VOLUMES_MAX,
 };
 use crate::{
     queries::backups::set_of,
@@ -15,7 +16,7 @@ use crate::{
         State, Transaction,
         records::{
             backups::{BackupSet, Operation},
-            volumes::{Status, VolumeRecord},
+            volumes::{Owner, Status, VolumeRecord},
         },
     },
 };
@@ -26,6 +27,8 @@ use std::time::Duration;
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The time between two runs of maintenance that succeed but leave work.
 const REPAIR_DELAY: Duration = Duration::from_secs(2);
+/// How long a volume waits for the others of its stack to become idle, before it is taken without them.
+const STACK_WAIT: Duration = Duration::from_secs(120);
 /// How many expired snapshots a repository collects before maintenance runs early.
 const EXPIRED_MAX: usize = 48;
 /// Daily maintenance reads all data in this many days.
@@ -42,8 +45,9 @@ pub enum Due {
     Never,
 }
 
+#[derive(Clone, Copy)]
 enum Work<'a> {
-    Snapshot(&'a VolumeRecord, BackupMode),
+    Snapshot(&'a VolumeRecord, &'a BackupPolicy),
     Maintenance(&'a BackupSet),
 }
 
@@ -59,7 +63,7 @@ pub fn next_due(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> Due {
         if let Some(policy) = policy_of(state, &copy.name, copy.node)
             && let Some(at) = snapshot_due(state, copy, policy, now)
         {
-            all.push((at, Work::Snapshot(copy, policy.mode)));
+            all.push((at, Work::Snapshot(copy, policy)));
         }
     }
     if admits_maintenance(state) {
@@ -68,23 +72,40 @@ pub fn next_due(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> Due {
     }
     all.sort_by_key(|(at, _)| *at);
     let mut wake_at = NEVER;
-    for (due_at, work) in all {
+    for &(due_at, work) in &all {
         if due_at >= wake_at {
             break;
         }
+        let mut together = Vec::new();
         let start = match work {
-            Work::Snapshot(copy, mode)
-                if captured_with(state, copy, mode).iter().all(|it| is_idle(&it.name)) =>
-            {
-                due_at.max(snapshot_start(state, &copy.owner, copy.node))
+            Work::Snapshot(copy, policy) => {
+                together = same_schedule(state, copy, policy, &all, now);
+                let mut earliest = due_at;
+                if !together.iter().all(|(it, _)| is_idle(&it.name)) {
+                    together.clear();
+                    earliest = due_at + STACK_WAIT;
+                }
+                let nodes = together.iter().map(|(it, _)| it.node).chain([copy.node]);
+                if captured_with(state, copy, policy.mode).iter().all(|it| is_idle(&it.name)) {
+                    nodes.map(|node| snapshot_start(state, &copy.owner, node)).fold(earliest, Timestamp::max)
+                } else {
+                    NEVER
+                }
             }
-            Work::Maintenance(set) if is_idle(&set.name) => due_at,
-            _ => NEVER,
+            Work::Maintenance(set) if is_idle(&set.name) && backups.active().all(|it| !it.clones(set.id)) => {
+                due_at
+            }
+            Work::Maintenance(_) => NEVER,
         };
         if start <= now {
             let mut planner = Planner::new(state, None, now, ids);
             let operation = match work {
-                Work::Snapshot(copy, mode) => planner.snapshot(copy, mode),
+                Work::Snapshot(VolumeRecord { owner: Owner::Stack(stack), .. }, _)
+                    if !together.is_empty() =>
+                {
+                    planner.stack_snapshot(stack, &together)
+                }
+                Work::Snapshot(copy, policy) => planner.snapshot(copy, policy.mode),
                 Work::Maintenance(set) => planner.maintenance(set),
             };
             return Due::Now(planner.finish(Operation { is_scheduled: true, ..operation }).transaction);
@@ -92,6 +113,46 @@ pub fn next_due(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> Due {
         wake_at = wake_at.min(start);
     }
     if wake_at == NEVER { Due::Never } else { Due::At(wake_at) }
+}
+
+/// Returns the volumes of a copy's stack that have its schedule, with their modes. It is empty if the copy is taken without them:
+/// for a retry, or as a dump, which has no instant and may take hours.
+fn same_schedule<'a>(
+    state: &'a State,
+    copy: &'a VolumeRecord,
+    policy: &BackupPolicy,
+    scheduled: &[(Timestamp, Work<'a>)],
+    now: Timestamp,
+) -> Vec<(&'a VolumeRecord, BackupMode)> {
+    let may_join = |copy: &VolumeRecord, policy: &BackupPolicy| {
+        policy.mode != BackupMode::Dump
+            && state.manages_directories(copy.node)
+            && set_of(state, copy).is_none_or(|set| !set.is_due_alone)
+    };
+    let last = set_of(state, copy).and_then(|set| set.attempted_at);
+    let is_retry = last.and_then(|last| policy.next(last)).is_some_and(|at| at > now);
+    let mut together = Vec::new();
+    if is_retry || !matches!(copy.owner, Owner::Stack(_)) || !may_join(copy, policy) {
+        return together;
+    }
+    for &(due_at, work) in scheduled {
+        if let Work::Snapshot(other, own) = work
+            && other.owner == copy.owner
+            && own.cron == policy.cron
+            && may_join(other, own)
+            && (own.mode != BackupMode::Stop || due_at <= now)
+        {
+            for member in captured_with(state, other, own.mode) {
+                if !together.contains(&(member, own.mode)) {
+                    together.push((member, own.mode));
+                }
+            }
+        }
+    }
+    if together.len() <= captured_with(state, copy, policy.mode).len() || together.len() > STACK_VOLUMES_MAX {
+        together.clear();
+    }
+    together
 }
 
 fn snapshot_due(
@@ -111,7 +172,8 @@ fn snapshot_due(
     }
     let set = set_of(state, copy);
     // A time in the future was written by a clock that was ahead.
-    let Some(last) = set.and_then(|set| set.attempted_at).filter(|&at| at <= now + RETRY_DELAY) else {
+    let last = set.filter(|set| !set.is_due_alone).and_then(|set| set.attempted_at);
+    let Some(last) = last.filter(|&at| at <= now + RETRY_DELAY) else {
         return Some(Timestamp::default());
     };
     let needs_new =

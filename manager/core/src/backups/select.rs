@@ -209,6 +209,6 @@ pub fn find_operation<'a>(
     operation.filter(|it| may_see(user, it)).ok_or_else(|| BackupError::NoOperation(id.to_owned()))
 }
 
-pub(super) fn may_see(user: Option<&User>, operation: &Operation) -> bool {
+fn may_see(user: Option<&User>, operation: &Operation) -> bool {
     operation.volumes.iter().all(|volume| owns(user, &volume.owner))
 }

@@ -6,8 +6,10 @@ use super::{
     mounts::{keeps_data, mounters, service_names},
     policy::stored_policy,
     repositories::describe_location,
+    restore::last_replaced,
     retention::DAY,
-    select::{check_node, is_ready, may_see, owns},
+    select::{check_node, is_ready, owns},
+    stacks,
 };
 use crate::{
     queries::{
@@ -39,12 +41,15 @@ pub fn list(
 ) -> wire::ListVolumeBackupsResponse {
     let backups = state.backups();
     let is_wanted = |name: &str| request.volume.is_empty() || request.volume == name;
+    let stack = Some(&request.stack).filter(|it| !it.is_empty()).map(|it| stacks::name_of(state, it));
+    let is_shown =
+        |owner: &Owner| owns(user, owner) && stack.as_ref().is_none_or(|it| *it == stack_name(owner));
     let (mut volumes, mut listed, mut writable_binds) = (Vec::new(), BTreeSet::new(), 0);
     let mut default_is_partial = false;
     let local = state
         .volumes()
         .filter(|copy| copy.contents != Contents::External && copy.status != Status::Abandoned);
-    for copy in local.filter(|copy| is_wanted(&copy.name) && owns(user, &copy.owner)) {
+    for copy in local.filter(|copy| is_wanted(&copy.name) && is_shown(&copy.owner)) {
         let has_data = copy.contents == Contents::Data;
         if !is_volume(state, copy) {
             continue;
@@ -64,18 +69,27 @@ pub fn list(
     let removed = backups
         .sets
         .values()
-        .filter(|set| !listed.contains(&set.id) && is_wanted(&set.name) && owns(user, &set.owner));
+        .filter(|set| !listed.contains(&set.id) && is_wanted(&set.name) && is_shown(&set.owner));
     volumes.extend(removed.map(|set| of_set(state, set, request.all_snapshots, false, now)));
     volumes.sort_by(|one, other| (&one.name, &one.hostname).cmp(&(&other.name, &other.hostname)));
     let mut operations = Vec::from_iter(
-        backups.operations.values().filter(|it| may_see(user, it) && it.names().any(is_wanted)),
+        backups
+            .operations
+            .values()
+            .filter(|it| it.volumes.iter().all(|it| is_shown(&it.owner)) && it.names().any(is_wanted)),
     );
     operations.sort_by_key(|it| it.sequence);
-    let left_behind = state
-        .volumes()
-        .filter(|it| is_wanted(&it.name) && owns(user, &it.owner) && is_left_behind(state, it));
+    let left_behind =
+        state.volumes().filter(|it| is_wanted(&it.name) && is_shown(&it.owner) && is_left_behind(state, it));
+    let stack = stack.as_deref().filter(|it| owns(user, &Owner::Stack((*it).to_owned())));
+    let members = stack.map(|stack| stacks::members(state, stack)).unwrap_or_default();
     wire::ListVolumeBackupsResponse {
         volumes,
+        stack_snapshots: stacks::snapshots(&members),
+        has_replaced_data: members
+            .iter()
+            .filter_map(|it| it.copy)
+            .any(|it| last_replaced(state, it).is_some()),
         left_behind: left_behind.map(|copy| of_copy(state, copy, None, false, now)).collect(),
         default_policy: backups.default_policy.as_ref().map(|it| (&it.policy).into()),
         target_url: backups.target.as_ref().map(|it| it.url.clone()).unwrap_or_default(),
@@ -244,19 +258,24 @@ pub fn describe(state: &State, operation: &Operation) -> wire::VolumeOperation {
         id: operation.id.to_string(),
         kind: operation.kind.name().to_owned(),
         volumes: operation.volumes.iter().map(|it| operation.target_name(it).to_owned()).collect(),
-        hostname: hostname(state, operation.target),
+        hostname: target_names(state, operation),
+        stack: operation.stack.as_ref().map(|it| it.name.clone()).unwrap_or_default(),
         step: step.to_owned(),
         is_finished: operation.is_finished(),
         error: operation.error.clone().unwrap_or_default(),
         snapshot: operation.volumes.first().map(|it| it.snapshot.clone()).unwrap_or_default(),
-        snapshot_created_at: operation
-            .volumes
-            .first()
-            .filter(|_| operation.kind.switches())
-            .and_then(|it| Some(state.backups().set(it.set?)?.snapshot(&it.snapshot)?.created_at.0)),
+        snapshot_created_at: operation.volumes.first().filter(|_| operation.kind.switches()).and_then(|it| {
+            Some(state.backups().set(it.snapshot_set()?)?.snapshot(&it.snapshot)?.created_at.0)
+        }),
         services: operation.services.clone(),
         notes: operation.notes.clone(),
         started_at: operation.started_at.0,
         ..Default::default()
     }
+}
+
+/// Returns the hostnames of the nodes that have an operation's data afterwards.
+pub fn target_names(state: &State, operation: &Operation) -> String {
+    let names = operation.volumes.iter().map(|volume| hostname(state, operation.part_of(volume).target));
+    Vec::from_iter(names.collect::<BTreeSet<_>>()).join(", ")
 }

@@ -2,7 +2,7 @@
 
 use super::{
     BackupError,
-    phases::{end, find},
+    phases::{find, finished},
     retention::DAY,
     select::is_ready,
     transaction,
@@ -54,10 +54,14 @@ pub fn bound_directory<'a>(state: &'a State, name: &str, node: NodeId) -> Option
 
 /// Returns the first volume whose host directory an operation overwrites.
 pub(super) fn overwritten_directory<'a>(state: &State, operation: &'a Operation) -> Option<&'a str> {
-    operation.names().find(|name| overwrites(state, operation, name))
+    let parts = operation.parts();
+    let is_overwritten = |name: &&str| {
+        parts.iter().any(|it| it.names().any(|own| own == *name) && overwrites(state, it, name))
+    };
+    operation.names().find(is_overwritten)
 }
 
-/// Returns whether an operation overwrites the host directory of one of its volumes.
+/// Returns whether a part of an operation overwrites the host directory of one of its volumes.
 pub fn overwrites(state: &State, operation: &Operation, name: &str) -> bool {
     operation.is_in_place()
         && state.volume(name, operation.target).map_or(is_host_path(name), VolumeRecord::is_host_directory)
@@ -79,30 +83,57 @@ pub(super) fn retirement(
     }
 }
 
-/// Finishes an operation whose volumes are all committed on the target: rebinds their slots, and retires the source's copies.
-/// `kept` has those of the [replaced names](replaced_name) that exist.
+/// Finishes an operation whose volumes are all committed on their targets: rebinds their slots, and retires the sources' copies.
+/// `kept` has those of the [replaced names](replaced_name) that exist, each with its node.
 pub fn switch(
     state: &State,
     id: OperationId,
-    kept: &[String],
+    kept: &[(NodeId, String)],
     now: Timestamp,
 ) -> Result<Transaction, BackupError> {
     let operation = find(state, id)?;
-    let (source, target) = (operation.source, operation.target);
     match operation.phase {
         Phase::Switching => {}
         Phase::Finished if operation.error.is_none() => return Ok(Transaction::default()),
         _ => return Err(BackupError::WrongPhase),
     }
-    if !is_ready(state, target) {
-        return Err(BackupError::NodeDown(hostname(state, target)));
+    if !operation.rolls_forward() && !is_ready(state, operation.target) {
+        return Err(BackupError::NodeDown(hostname(state, operation.target)));
     }
-    let is_move = operation.kind == OperationKind::Move;
-    let (mut changes, mut records, mut notes) =
-        (Vec::new(), volume_changes(state, operation), operation.notes.clone());
+    let mut switched = Switched { notes: operation.notes.clone(), ..Switched::default() };
+    let (mut expect, mut lost) = (Vec::new(), Vec::new());
+    for part in operation.parts() {
+        let object = ObjectId::Node(part.target);
+        if state.node(part.target).is_none() {
+            lost.extend(part.names().map(str::to_owned));
+            continue;
+        }
+        // Bindings to a node that was just removed would lose the data.
+        expect.push(Expect { object, version: state.version_of(object) });
+        switch_part(state, &part, kept, &mut switched);
+    }
+    let Switched { mut changes, records, notes } = switched;
+    let error = (!lost.is_empty()).then(|| BackupError::RemovedInSwitch(lost.join(", ")).to_string());
+    changes.push(finished(operation, error, notes, now));
+    Ok(Transaction { expect, changes: vec![Change::ChangeBackups(changes), Change::ChangeVolumes(records)] })
+}
+
+/// The effects of a switch.
+#[derive(Default)]
+struct Switched {
+    changes: Vec<BackupChange>,
+    records: Vec<VolumeChange>,
+    notes: Vec<String>,
+}
+
+fn switch_part(state: &State, operation: &Operation, kept: &[(NodeId, String)], switched: &mut Switched) {
+    let Switched { changes, records, notes } = switched;
+    let (source, target, is_move) =
+        (operation.source, operation.target, operation.kind == OperationKind::Move);
+    records.extend(volume_changes(state, operation));
     for volume in operation.volumes.iter().filter(|_| operation.new_name().is_none()) {
         let replaced = replaced_name(operation, volume);
-        if kept.contains(&replaced) {
+        if kept.contains(&(target, replaced.clone())) {
             records.extend(
                 record(state, &replaced, target, &volume.owner, Status::Unused).map(VolumeChange::Put),
             );
@@ -150,11 +181,6 @@ pub fn switch(
             changes.push(BackupChange::PutSet(Box::new(set)));
         }
     }
-    changes.extend(end(operation, None, notes, now));
-    // Bindings to a node that was just removed would lose the data.
-    let expect =
-        vec![Expect { object: ObjectId::Node(target), version: state.version_of(ObjectId::Node(target)) }];
-    Ok(Transaction { expect, changes: vec![Change::ChangeBackups(changes), Change::ChangeVolumes(records)] })
 }
 
 /// Names the mounts that reach a relocated host directory and are not redirected, such as a parent's. It omits their services,

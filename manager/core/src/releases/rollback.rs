@@ -100,7 +100,7 @@ pub(super) fn rollback_except(
     progress.services.retain(|name, _| !selection.skipped.contains(name));
     let release = Release {
         number: latest.map_or(0, |latest| latest.number) + 1,
-        origin: Origin { commit: target.origin.commit.clone(), ..origin },
+        origin: Origin { commit: target.origin.commit.clone(), snapshot: String::new(), ..origin },
         restores: Some(target.number),
         logins: target.logins.clone(),
         progress,

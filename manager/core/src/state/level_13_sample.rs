@@ -195,13 +195,8 @@ fn add_backups(harness: &mut TestHarness) {
         }
     }
     set.record_check(Location::Bucket, Some("bad pack".into()));
-    let volume = OperationVolume {
-        name: name.clone(),
-        owner: owner.clone(),
-        set: Some(set.id),
-        snapshot: "live".into(),
-        from_volume: None,
-    };
+    let volume =
+        OperationVolume { snapshot: "live".into(), ..OperationVolume::new(&name, &owner, Some(set.id)) };
     let policy = StoredPolicy {
         policy: "@hourly,copies=1".parse().unwrap(),
         stack: Some("shop".into()),
@@ -254,6 +249,7 @@ fn add_backups(harness: &mut TestHarness) {
             error: None,
             notes: vec!["note".into()],
             has_leftovers: true,
+            stack: None,
         };
         harness.change(Change::ChangeBackups(vec![BackupChange::PutOperation(Box::new(operation))]));
     }
@@ -266,6 +262,7 @@ fn add_releases(harness: &mut TestHarness) {
         user: Some((Id::from_bits(13), name.clone())),
         commit: "0bc6ee3a".into(),
         message: "fix".into(),
+        snapshot: String::new(),
     };
     let options = Options { is_ordered: true, prune: true, rollback_on_failure: true, cancel_running: true };
     let spec = || crate::testing::stack("released");

@@ -5,7 +5,10 @@ use crate::{
     state::{
         Change, NewTask, State,
         records::{
-            backups::{BackupChange, BackupSet, DataLoss, Location, Operation, Replacement, StoredPolicy},
+            backups::{
+                BackupChange, BackupSet, DataLoss, Location, Operation, Part, Replacement, StackScope,
+                StoredPolicy,
+            },
             releases::{Release, RouteCheck},
             volumes::{Storage, VolumeChange, VolumeRecord},
         },
@@ -13,12 +16,12 @@ use crate::{
     testing::{TestHarness, service, stack},
     updater::new_service,
 };
-use proto::model::{DesiredState, Id, SlotKey};
+use proto::model::{BackupMode, DesiredState, Id, SlotKey};
 
 const STORAGE: [(&str, Storage); 2] = [("bound", Storage::HostDirectory), ("/moved", Storage::Moved)];
 
 /// Adds a substitute, a task with the health grace, route checks, host directories, a policy that covers them, a set with
-/// a history of damage, and the undo of a restore.
+/// a history of damage, and an operation with the fields of an undo, a clone and a stack.
 pub(super) fn add(harness: &mut TestHarness) {
     let (id, at) = (Id::from_bits(14_000_000), harness.now);
     harness.change(Change::PutService(Box::new(new_service(id, service("substituted").build(), at))));
@@ -67,10 +70,15 @@ fn add_backups(harness: &mut TestHarness) {
         destroyed: Some((at, 3)),
         loss: Some(DataLoss { snapshot: "good".into(), detected_at: Some(at) }),
         is_expired: true,
+        is_due_alone: true,
         ..BackupSet::new(Id::from_bits(14_000_003), &copy, at)
     };
     let mut undo = Operation::clone(harness.state.backups().operations.values().next().unwrap());
     undo.volumes[0].from_volume = Some("replaced".into());
+    undo.volumes[0].from_set = Some(set.id);
+    undo.volumes[0].part = Some(Part { source: copy.node, target: copy.node, mode: Some(BackupMode::Stop) });
+    undo.stack =
+        Some(StackScope { name: "shop".into(), inherits_hold: true, discarded_on: [copy.node].into() });
     harness.change(Change::ChangeBackups(vec![
         BackupChange::PutSet(Box::new(set)),
         BackupChange::PutOperation(Box::new(undo)),
@@ -100,6 +108,7 @@ fn add_release(harness: &mut TestHarness) {
 
     let stack = harness.state.stack_named(&"checked".parse().unwrap()).unwrap().id;
     let mut release = Release::clone(&harness.state.releases(stack)[0]);
+    release.origin.snapshot = "before".into();
     let failed = RouteCheck::Failed { service: name, reason: "5xx".into() };
     for check in [RouteCheck::Pending, RouteCheck::Counting(at), RouteCheck::Passed, failed] {
         (release.number, release.progress.route_check) = (release.number + 1, Some(check));
@@ -113,8 +122,17 @@ pub(super) fn assert_present(state: &State) {
     assert!(state.task(Id::from_bits(14_000_002)).unwrap().health_grace);
     let set = state.backups().set(Id::from_bits(14_000_003)).unwrap();
     assert_eq!((set.maintenance_failures, set.replacements.len()), (2, 1));
-    assert!(set.is_expired && set.destroyed.is_some() && set.loss.is_some());
-    assert!(state.backups().operations.values().any(|it| it.volumes[0].from_volume.is_some()));
+    assert!(set.is_expired && set.is_due_alone && set.destroyed.is_some() && set.loss.is_some());
+    assert!(state.backups().operations.values().any(|it| {
+        let volume = &it.volumes[0];
+        volume.from_volume.is_some()
+            && volume.from_set.is_some()
+            && volume.part.is_some()
+            && it.stack.is_some()
+    }));
+    assert!(
+        state.stacks().any(|it| state.latest_release(it.id).is_some_and(|it| it.origin.snapshot == "before"))
+    );
     assert!(state.backups().default_policy.as_ref().unwrap().covers_all_storage);
     assert!(
         state.stacks().any(|stack| state.latest_release(stack.id).is_some_and(|it| it.has_broken_routes()))

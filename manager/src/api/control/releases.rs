@@ -5,8 +5,10 @@ use crate::{
     clock::RandomIds,
     consensus::store::ProposeError,
     rpc::status::{of_find, of_propose},
+    volume_backups::of_backup,
 };
 use manager_core::{
+    backups::BackupError,
     queries::find,
     releases::{self, RollbackError, Started},
     state::{
@@ -15,7 +17,7 @@ use manager_core::{
     },
 };
 use proto::{
-    model::{Name, StackService},
+    model::{Name, StackService, cluster::STORAGE_LEVEL},
     wire::{
         self, ApplyStackResponse, ListReleasesRequest, ListReleasesResponse, RollbackStackRequest, release,
     },
@@ -25,6 +27,7 @@ use tracing::info;
 
 const MESSAGE_BYTES_MAX: usize = 500;
 const COMMIT_BYTES_MAX: usize = 100;
+const SNAPSHOT_ID_BYTES_MAX: usize = 64;
 
 impl ControlService {
     pub(super) async fn list_releases(
@@ -90,7 +93,25 @@ impl ControlService {
                 )));
             }
         }
-        Ok(Origin { user: self.person().map(|user| (user.id, user.name.clone())), commit, message })
+        Ok(Origin {
+            user: self.person().map(|user| (user.id, user.name.clone())),
+            commit,
+            message,
+            snapshot: String::new(),
+        })
+    }
+
+    /// Validates the ID of the snapshot that precedes a release.
+    pub(super) fn snapshot_id(&self, id: String) -> Result<String, Status> {
+        if id.len() > SNAPSHOT_ID_BYTES_MAX || !id.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+            return Err(Status::invalid_argument(
+                "invalid release snapshot: use the ID that `shoal stack snapshot` prints",
+            ));
+        }
+        if !id.is_empty() && !self.store.snapshot().has_level(STORAGE_LEVEL) {
+            return Err(of_backup(BackupError::NoStackOperations));
+        }
+        Ok(id)
     }
 }
 
@@ -127,6 +148,7 @@ pub(super) fn view(state: &State, release: &Release) -> wire::Release {
         ended_at: release.progress.end.as_ref().map_or(0, |(at, _)| at.0),
         commit: release.origin.commit.clone(),
         message: release.origin.message.clone(),
+        snapshot: release.origin.snapshot.clone(),
         restores: release.restores.unwrap_or(0),
         services: release.spec.services.iter().map(service).collect(),
         failure: failure.map(|failure| wire::ReleaseFailure {

@@ -23,7 +23,10 @@ use manager_core::{
     stacks,
     state::{
         ObjectId, Refusal, State,
-        records::{releases::Options, volumes::ProjectPath},
+        records::{
+            releases::{Options, Origin},
+            volumes::ProjectPath,
+        },
     },
     volumes::{declare_external, project_paths},
 };
@@ -64,9 +67,9 @@ impl ControlService {
             release,
         } = request.into_inner();
         let is_ordered = release.is_some();
-        let wire::ReleaseOptions { message, commit, rollback_on_failure, cancel_running } =
+        let wire::ReleaseOptions { message, commit, rollback_on_failure, cancel_running, snapshot } =
             release.unwrap_or_default();
-        let origin = self.origin(commit, message)?;
+        let origin = Origin { snapshot: self.snapshot_id(snapshot)?, ..self.origin(commit, message)? };
         let options = Options { is_ordered, prune, rollback_on_failure, cancel_running };
         let logins =
             registry_logins.into_iter().filter_map(|(name, login)| Some((name.parse().ok()?, login.into())));

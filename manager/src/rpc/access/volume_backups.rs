@@ -12,6 +12,7 @@ pub(super) const RULES: &[Rule] = &[
     read("/shoal.v1.VolumeBackups/ListVolumeBackups", Who::Viewer, ServedBy::Leader).by_stack(),
     rule("/shoal.v1.VolumeBackups/SetBackupPolicy", Who::Operator, ServedBy::Leader).by_stack(),
     rule("/shoal.v1.VolumeBackups/StartVolumeOperation", Who::Operator, ServedBy::Leader).by_stack(),
+    rule("/shoal.v1.VolumeBackups/StartStackOperation", Who::Operator, ServedBy::Leader).by_stack(),
     read("/shoal.v1.VolumeBackups/GetVolumeOperation", Who::Viewer, ServedBy::Leader).by_stack(),
     rule("/shoal.v1.VolumeBackups/CancelVolumeOperation", Who::Operator, ServedBy::Leader).by_stack(),
     read("/shoal.v1.VolumeBackups/ReadVolumeSnapshot", Who::Operator, ServedBy::Leader).by_stack(),

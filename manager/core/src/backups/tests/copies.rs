@@ -49,7 +49,7 @@ fn a_new_bucket_gets_the_retained_snapshots_and_is_a_problem_until_then() {
     for _ in 0..5 {
         cluster.take_snapshot();
     }
-    cluster.edit_set(|set| set.snapshots[4].is_pinned = false);
+    cluster.edit_set(|set| set.snapshots[3..].iter_mut().for_each(|it| it.is_pinned = false));
     assert_eq!((cluster.missing(), cluster.status().missing_copy), (vec![], String::new()));
     cluster.set_bucket();
     assert_eq!(cluster.missing(), [Location::Bucket; 4]);

@@ -7,6 +7,7 @@ mod host_directories;
 mod operations;
 mod restores;
 mod snapshots;
+mod stacks;
 
 use super::*;
 use crate::{
@@ -15,7 +16,7 @@ use crate::{
     updater::preflight::TrialIds,
 };
 use proto::{
-    model::{NodeId, ServiceId, TaskState},
+    model::{Id, NodeId, ServiceId, TaskState, Timestamp, TokenDigest, User, UserRole},
     wire::{
         self,
         start_volume_operation_request::{self as request, Kind},
@@ -38,6 +39,19 @@ fn id(node: u128) -> NodeId {
 
 fn db() -> ServiceBuilder {
     service("shop_db").of_stack("shop").volume(DATA)
+}
+
+fn operator_of(stacks: &[&str]) -> User {
+    User {
+        id: Id::from_bits(1),
+        name: "eve".parse().unwrap(),
+        level: UserRole::Operator,
+        stacks: stacks.iter().map(|it| it.parse().unwrap()).collect(),
+        stack_prefixes: Default::default(),
+        token: TokenDigest([7; 32]),
+        expiry: None,
+        created_at: Timestamp(0),
+    }
 }
 
 fn move_to(node: &str) -> Kind {

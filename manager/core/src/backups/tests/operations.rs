@@ -7,7 +7,7 @@ use crate::{
     state::Refusal,
     volumes::{self, VolumeError},
 };
-use proto::model::{BindOptions, Id, MountKind, Timestamp, TokenDigest, User, UserRole};
+use proto::model::{BindOptions, MountKind};
 
 #[test]
 fn volumes_move_together_without_a_counted_restart_and_the_old_copies_expire() {
@@ -108,10 +108,10 @@ fn a_restore_in_place_holds_the_service_until_the_switch_and_keeps_the_replaced_
     cluster.advance(restore.id, Phase::Switching).unwrap();
     cluster.harness.run_for(MINUTE);
     assert_eq!(cluster.runs_on(), Err("waiting for the restore of volume shop_data".into()));
-    let kept = [replaced_name(&restore, &restore.volumes[0])];
+    let kept = [(id(1), replaced_name(&restore, &restore.volumes[0]))];
     let switched = switch(&cluster.harness.state, restore.id, &kept, cluster.harness.now).unwrap();
     cluster.harness.apply(&switched);
-    assert!(cluster.harness.state.volume(&kept[0], id(1)).is_some());
+    assert!(cluster.harness.state.volume(&kept[0].1, id(1)).is_some());
     assert!(cluster.harness.state.backups().retirements.is_empty());
     cluster.harness.run_for(MINUTE);
     assert_eq!(cluster.runs_on(), Ok(id(1)));
@@ -187,16 +187,7 @@ fn a_restore_never_starts_a_task_with_one_of_its_volumes_empty() {
 
 #[test]
 fn snapshots_and_the_name_of_a_removed_volume_stay_with_their_stack() {
-    let user = |stack: &str| User {
-        id: Id::from_bits(1),
-        name: "eve".parse().unwrap(),
-        level: UserRole::Operator,
-        stacks: [stack.parse().unwrap()].into(),
-        stack_prefixes: Default::default(),
-        token: TokenDigest([7; 32]),
-        expiry: None,
-        created_at: Timestamp(0),
-    };
+    let user = |stack: &str| operator_of(&[stack]);
     // The volume's name is in the namespace of `shop`.
     let mut cluster = Cluster::with(service("bank_db").of_stack("bank").volume(DATA));
     cluster.take_snapshot();

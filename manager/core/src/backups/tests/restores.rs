@@ -124,9 +124,10 @@ fn an_undo_copies_what_the_last_restore_replaced() {
             cluster.harness.run_for(MINUTE);
         }
         kept = Some(replaced_name(&operation, &operation.volumes[0]));
-        cluster
-            .harness
-            .apply(&switch(&cluster.harness.state, started, kept.as_slice(), cluster.harness.now).unwrap());
+        cluster.harness.apply(
+            &switch(&cluster.harness.state, started, &[(id(1), kept.clone().unwrap())], cluster.harness.now)
+                .unwrap(),
+        );
     }
 }
 

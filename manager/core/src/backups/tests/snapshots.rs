@@ -133,7 +133,7 @@ fn the_after_hook_of_a_failed_snapshot_precedes_the_next_snapshot() {
 
     let next = cluster.start(Kind::Snapshot(Default::default())).unwrap();
     assert!(!may_begin(&cluster.harness.state, &cluster.operation(next)));
-    cluster.harness.apply(&record_discarded(&cluster.harness.state, failed));
+    cluster.harness.apply(&record_discarded(&cluster.harness.state, failed, id(1)));
     cluster.advance(next, Phase::Running).unwrap();
     cluster.store(next);
     assert!(!needs_after_hook(&cluster.harness.state, &cluster.operation(next)));

@@ -5,7 +5,9 @@ use crate::state::{
     derived::{claims::named_sources, nodes::hostname},
     records::backups::{Operation, Phase, VolumeBackups},
 };
-use proto::model::{Mount, NodeId, ServiceSpec, SlotKey, Task, Template, TemplateField, host_path::contains};
+use proto::model::{
+    BackupMode, Mount, NodeId, ServiceSpec, SlotKey, Task, Template, TemplateField, host_path::contains,
+};
 
 impl VolumeBackups {
     /// Returns false if [`pending_reason`] is `None` for every task.
@@ -19,6 +21,16 @@ impl VolumeBackups {
 
 pub(crate) fn is_holding(operation: &Operation) -> bool {
     matches!(operation.phase, Phase::Stopping | Phase::Switching)
+        || !operation.is_finished() && operation.stack.as_ref().is_some_and(|it| it.inherits_hold)
+}
+
+/// Returns the volumes that an operation holds in those phases, each with its source and target.
+pub(crate) fn held_volumes(operation: &Operation) -> impl Iterator<Item = (&str, [NodeId; 2])> {
+    operation.volumes.iter().filter_map(|volume| {
+        let part = operation.part_of(volume);
+        let is_held = part.mode.is_none_or(|mode| mode == BackupMode::Stop);
+        is_held.then(|| (operation.target_name(volume), [part.source, part.target]))
+    })
 }
 
 /// Returns why a task may not be assigned now, to `node` if that is chosen already.
@@ -42,9 +54,8 @@ pub(crate) fn pending_reason(state: &State, task: &Task, node: Option<NodeId>) -
         mounts(name, on) && (node == Some(on) || home().is_none_or(|home| home == on))
     };
     for operation in backups.active().filter(|it| is_holding(it)) {
-        let mut names = operation.volumes.iter().map(|volume| operation.target_name(volume));
-        if let Some(name) = names.find(|name| needs(name, operation.source) || needs(name, operation.target))
-        {
+        let mut held = held_volumes(operation);
+        if let Some((name, _)) = held.find(|(name, nodes)| nodes.iter().any(|&on| needs(name, on))) {
             return Some(format!("waiting for the {} of volume {name}", operation.kind.name()));
         }
     }

@@ -8,6 +8,7 @@ use proto::model::{
 };
 use serde::{Deserialize, Serialize};
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
@@ -127,6 +128,9 @@ pub struct BackupSet {
     /// Whether the volume was removed with a stack whose TTL expired, so that the set is to be removed too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_expired: bool,
+    /// Whether a scheduled snapshot of its whole stack has failed, so that the volume's own is due now.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_due_alone: bool,
 }
 
 fn is_zero(count: &u32) -> bool {
@@ -198,7 +202,7 @@ pub struct Operation {
     pub kind: OperationKind,
     /// At least one. The first is the one that was requested.
     pub volumes: Vec<OperationVolume>,
-    /// The node that has or last had the volumes.
+    /// The node that has or last had the volumes. A stack's operation has its nodes in its [parts](Self::parts).
     pub source: NodeId,
     /// The node that has the data afterwards. Only a restore or a move has another one than `source`.
     pub target: NodeId,
@@ -218,6 +222,31 @@ pub struct Operation {
     pub notes: Vec<String>,
     /// Whether `target` may have staging directories or dumps, which are to be discarded once it has finished.
     pub has_leftovers: bool,
+    /// Set if it takes or restores the volumes of a stack together. Needs feature level 14.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stack: Option<StackScope>,
+}
+
+/// What only the operation of a whole stack has.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StackScope {
+    /// The stack's name.
+    pub name: String,
+    /// Whether it superseded an incomplete switch, and therefore holds its volumes from the start.
+    pub inherits_hold: bool,
+    /// The nodes whose leftovers have been discarded.
+    pub discarded_on: BTreeSet<NodeId>,
+}
+
+/// What the volumes in one part of an operation have in common.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Part {
+    /// The node that has or last had them.
+    pub source: NodeId,
+    /// The node that has their data afterwards.
+    pub target: NodeId,
+    /// Their mode in a snapshot.
+    pub mode: Option<BackupMode>,
 }
 
 /// What an operation does.
@@ -225,7 +254,7 @@ pub struct Operation {
 pub enum OperationKind {
     /// Takes a snapshot of each volume.
     Snapshot {
-        /// The mode of all volumes.
+        /// The mode of all volumes. For a stack, it is `stop` if that of any part is, and otherwise `freeze`.
         mode: BackupMode,
     },
     /// Restores a snapshot of each volume.
@@ -255,13 +284,19 @@ pub struct OperationVolume {
     pub name: String,
     /// Its owner.
     pub owner: Owner,
-    /// Its backup set. Only a move or an undo may have none.
+    /// Its backup set. Only a move, an undo or a clone may have none.
     pub set: Option<SetId>,
     /// The snapshot that is taken or restored; empty for other kinds.
     pub snapshot: String,
     /// The volume that a restore copies instead of a snapshot, to undo an earlier one. Needs feature level 14.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_volume: Option<String>,
+    /// The other stack's set that has the snapshot of a clone. Needs feature level 14, like `part`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from_set: Option<SetId>,
+    /// Its nodes and mode in the operation of a stack.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<Part>,
 }
 
 /// The committed progress of an operation. It can fail in any phase, which finishes it.
@@ -279,7 +314,8 @@ pub enum Phase {
     Running,
     /// The volumes are held: their tasks stop, and then the final pass runs.
     Stopping,
-    /// The volumes are held, and the complete staging directories are committed. It cannot be canceled.
+    /// The volumes are held, and the complete staging directories are committed. It cannot be canceled. A stack's
+    /// restore does not fail here either, but waits for its nodes.
     Switching,
     /// The capture is complete, and is stored in the repositories.
     Storing,
@@ -415,6 +451,7 @@ impl BackupSet {
             destroyed: None,
             loss: None,
             is_expired: false,
+            is_due_alone: false,
         }
     }
 
@@ -501,8 +538,49 @@ impl Operation {
 
     /// Returns whether it must not run at the same time as another.
     pub fn conflicts_with(&self, other: &Operation) -> bool {
+        let blocks = |reader: &Operation, writer: &Operation| {
+            !writer.kind.touches_volumes()
+                && writer.volumes.iter().filter_map(|it| it.set).any(|set| reader.clones(set))
+        };
         self.id != other.id
-            && self.names().any(|name| other.names().any(|it| contains(it, name) || contains(name, it)))
+            && (self.names().any(|name| other.names().any(|it| contains(it, name) || contains(name, it)))
+                || blocks(self, other)
+                || blocks(other, self))
+    }
+
+    /// Returns whether it has yet to read a set for another stack. That set may get snapshots meanwhile, but is not pruned.
+    pub fn clones(&self, set: SetId) -> bool {
+        self.phase < Phase::Switching && self.volumes.iter().any(|it| it.from_set == Some(set))
+    }
+
+    /// Returns the nodes and the mode of one of its volumes.
+    pub fn part_of(&self, volume: &OperationVolume) -> Part {
+        volume.part.unwrap_or(Part { source: self.source, target: self.target, mode: self.kind.mode() })
+    }
+
+    /// Splits it into operations with one source, target and mode each. They share its ID and phase, and are never stored.
+    pub fn parts(&self) -> Vec<Cow<'_, Operation>> {
+        let Some(scope) = &self.stack else { return vec![Cow::Borrowed(self)] };
+        let mut parts = Vec::new();
+        for part in self.volumes.iter().map(|it| self.part_of(it)) {
+            if !parts.contains(&part) {
+                parts.push(part);
+            }
+        }
+        let view = |part: Part| Operation {
+            kind: part.mode.map_or_else(|| self.kind.clone(), |mode| OperationKind::Snapshot { mode }),
+            volumes: self.volumes.iter().filter(|it| self.part_of(it) == part).cloned().collect(),
+            source: part.source,
+            target: part.target,
+            has_leftovers: self.has_leftovers && !scope.discarded_on.contains(&part.target),
+            ..self.clone()
+        };
+        parts.into_iter().map(|part| Cow::Owned(view(part))).collect()
+    }
+
+    /// Returns whether it is a stack's restore that has begun to switch, and so must switch all volumes.
+    pub fn rolls_forward(&self) -> bool {
+        self.stack.is_some() && self.phase == Phase::Switching
     }
 
     /// Returns whether it replaces the data of volumes on their own node.
@@ -516,7 +594,40 @@ impl Operation {
     }
 }
 
+impl OperationVolume {
+    /// Returns a volume that takes part without a snapshot.
+    pub fn new(name: &str, owner: &Owner, set: Option<SetId>) -> Self {
+        Self {
+            name: name.to_owned(),
+            owner: owner.clone(),
+            set,
+            snapshot: String::new(),
+            from_volume: None,
+            from_set: None,
+            part: None,
+        }
+    }
+
+    /// Returns the set that has or gets its snapshot.
+    pub fn snapshot_set(&self) -> Option<SetId> {
+        self.from_set.or(self.set)
+    }
+}
+
 impl OperationKind {
+    /// Returns the mode of a snapshot.
+    pub fn mode(&self) -> Option<BackupMode> {
+        match self {
+            Self::Snapshot { mode } => Some(*mode),
+            _ => None,
+        }
+    }
+
+    /// Returns whether it has the phase [`Phase::Stopping`].
+    pub fn stops_tasks(&self) -> bool {
+        self.switches() || self.mode() == Some(BackupMode::Stop)
+    }
+
     /// Returns the name that the API reports.
     pub fn name(&self) -> &'static str {
         match self {

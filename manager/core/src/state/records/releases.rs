@@ -50,6 +50,9 @@ pub struct Origin {
     pub commit: String,
     /// The user's description.
     pub message: String,
+    /// The ID of the stack's snapshot from just before. Needs feature level 14.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub snapshot: String,
 }
 
 /// How a release is applied.

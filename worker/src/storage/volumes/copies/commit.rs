@@ -66,12 +66,13 @@ impl CommitMark {
 
 impl VolumeCopies {
     /// Makes a complete staging directory a volume's data, and returns whether the volume `keep_as` has the replaced data.
-    /// `labels` are for a new volume. Idempotent.
+    /// An empty volume is kept only with `keeps_empty`. `labels` are for a new volume. Idempotent.
     pub(crate) fn commit(
         &self,
         operation: &str,
         name: &str,
         keep_as: Option<&str>,
+        keeps_empty: bool,
         labels: BTreeMap<String, String>,
         check_unused: CheckUnused,
     ) -> Result<bool> {
@@ -93,7 +94,7 @@ impl VolumeCopies {
             let is_new = is_missing(&data);
             let prepared = if is_new { initialize(&dir, labels) } else { local::finish(&dir) };
             prepared.map_err(failed)?;
-            let kept_as = if is_new || local::is_empty(&data).map_err(failed)? {
+            let kept_as = if is_new || !keeps_empty && local::is_empty(&data).map_err(failed)? {
                 None
             } else {
                 Some(keep_as.ok_or_else(|| VolumeStepError::Exists(name.to_owned()))?)

@@ -113,6 +113,8 @@ impl From<VolumeStepError> for Status {
             VolumeStepError::Exists(_) => Code::AlreadyExists,
             VolumeStepError::Full(_) | VolumeStepError::CaptureTooLarge { .. } => Code::ResourceExhausted,
             VolumeStepError::Cancelled => Code::Cancelled,
+            // The step that made the data has to be repeated.
+            VolumeStepError::Incomplete(_) => Code::Aborted,
             _ => Code::FailedPrecondition,
         };
         Self::new(code, full_chain(&error))

@@ -52,12 +52,12 @@ impl Fixture {
     fn relocate(&self, name: &str) {
         self.stage(name, 1);
         let labels = self.nodes[0].probe(name).unwrap().unwrap().labels.into_iter().collect();
-        assert!(!self.nodes[1].commit("op", name, Some("kept"), labels, &|| Ok(())).unwrap());
-        assert!(!self.nodes[0].retire(name, "kept", &|| Ok(())).unwrap());
+        assert!(!self.nodes[1].commit("op", name, Some("kept"), false, labels, &|| Ok(())).unwrap());
+        assert!(!self.nodes[0].retire(name, "kept", false, &|| Ok(())).unwrap());
     }
 
     fn restore(&self, name: &str) -> Option<bool> {
-        self.nodes[0].commit_in_place("op", name, "kept", &|| Ok(())).unwrap()
+        self.nodes[0].commit_in_place("op", name, "kept", false, &|| Ok(())).unwrap()
     }
 }
 

@@ -48,6 +48,7 @@ impl VolumeCopies {
         operation: &str,
         name: &str,
         keep_as: &str,
+        keeps_empty: bool,
         check_unused: CheckUnused,
     ) -> Result<Option<bool>> {
         let is_committed = self.is_committed(operation, name)?;
@@ -78,7 +79,7 @@ impl VolumeCopies {
                 return Err(error);
             }
             rename_durably(&staged, &staging.join("committed")).map_err(failed)?;
-            if local::is_empty(&kept).map_err(failed)? {
+            if !keeps_empty && local::is_empty(&kept).map_err(failed)? {
                 fs::remove_dir(&kept).map_err(failed)?;
             } else {
                 self.volumes.emit("create", keep_as, None, Vec::new());

@@ -62,7 +62,7 @@ impl Fixture {
     }
 
     fn commit_with(&self, check_unused: &dyn Fn() -> Result<()>) -> Result<bool> {
-        self.copies.commit("op", "db", Some("db.kept"), BTreeMap::new(), check_unused)
+        self.copies.commit("op", "db", Some("db.kept"), false, BTreeMap::new(), check_unused)
     }
 
     fn retire(&self) -> Result<bool> {
@@ -199,7 +199,7 @@ fn a_commit_overwrites_no_volume() {
     node.write("db.kept", "other");
     node.stage();
     for keep_as in [None, Some("db"), Some("db.kept")] {
-        let committed = node.copies.commit("op", "db", keep_as, BTreeMap::new(), &|| Ok(()));
+        let committed = node.copies.commit("op", "db", keep_as, false, BTreeMap::new(), &|| Ok(()));
         assert!(matches!(committed, Err(VolumeStepError::Exists(_))), "{committed:?}");
     }
     assert_eq!(node.contents(), ["db=old", "db.kept=other"]);

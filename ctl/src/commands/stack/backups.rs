@@ -1,0 +1,94 @@
+//! `stack snapshot`, `stack snapshots`, `stack restore`, and the snapshot before a deployment.
+
+use super::{Session, release};
+use crate::{
+    args::stack_backups::{RestoreArgs, SnapshotArgs, SnapshotsArgs},
+    client::Client,
+    commands::{
+        cluster_support, project_delivery,
+        volume_backups::{operation::Operations, rejection},
+    },
+    error::CliError,
+    output::{listing, releases, stack_snapshots},
+};
+use docker_core::feature_level::STACK_SNAPSHOTS;
+use proto::wire::{
+    GetStackRequest, ListVolumeBackupsRequest, Release, StartStackOperationRequest,
+    StartVolumeOperationResponse,
+    start_stack_operation_request::{Kind, Restore, Snapshot},
+};
+use tonic::{Code, Status};
+
+/// Takes a snapshot, and prints its ID.
+pub async fn snapshot(session: &Session, args: SnapshotArgs) -> Result<(), CliError> {
+    let mut operations = connect(session).await?;
+    let started =
+        start(&operations.client, &args.stack, Kind::Snapshot(Snapshot {})).await.map_err(rejection)?;
+    Ok(session.printer.line(&operations.finish(started).await?.snapshot)?)
+}
+
+/// Takes the snapshot of `stack deploy --snapshot`. Returns its ID, which is empty if the stack has no data yet.
+pub async fn before_deployment(session: &Session, stack: &str) -> Result<String, CliError> {
+    let mut operations = connect(session).await?;
+    let started = match start(&operations.client, stack, Kind::Snapshot(Snapshot {})).await {
+        Err(status) if status.code() == Code::NotFound => {
+            session.printer.note(&format!("Stack {stack} has no volume to take a snapshot of"));
+            return Ok(String::new());
+        }
+        started => started.map_err(rejection)?,
+    };
+    let id = operations.finish(started).await?.snapshot;
+    session.printer.note(&format!("Took snapshot {id} of stack {stack}"));
+    Ok(id)
+}
+
+/// Prints the command that returns the data to where a rollback returns the services. It is advisory, so a failure is ignored.
+pub async fn suggest_restore(session: &Session, client: &Client, stack: &str, rollback: &Release) {
+    let all = release::list(client, stack).await.unwrap_or_default();
+    releases::restore_hint(stack, rollback, &all).inspect(|hint| session.printer.note(hint));
+}
+
+/// Lists the snapshots of a stack, the newest first.
+pub async fn list(session: &Session, args: SnapshotsArgs) -> Result<(), CliError> {
+    let client = session.client().await?;
+    cluster_support::require(&client, &[STACK_SNAPSHOTS]).await?;
+    let request = ListVolumeBackupsRequest { stack: args.stack.clone(), ..Default::default() };
+    let listed = client.volume_backups().list_volume_backups(request).await.map_err(rejection)?.into_inner();
+    // Snapshots outlive their stack.
+    if listed.volumes.is_empty() {
+        client.control().get_stack(GetStackRequest { stack: args.stack }).await.map_err(CliError::cluster)?;
+    }
+    let format = listing::Format::choose(&stack_snapshots::LISTING, args.format.as_deref(), args.quiet);
+    Ok(session.printer.data(listing::render(
+        &stack_snapshots::LISTING,
+        &format,
+        stack_snapshots::rows(&listed),
+    )?)?)
+}
+
+/// Restores the volumes of a stack, waits for their services, and prints their names.
+pub async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
+    let RestoreArgs { snapshot, at, from, undo, stack } = args;
+    let restore =
+        Restore { snapshot: snapshot.unwrap_or_default(), at, from_stack: from.unwrap_or_default(), undo };
+    let mut operations = connect(session).await?;
+    let started = start(&operations.client, &stack, Kind::Restore(restore)).await.map_err(rejection)?;
+    let restored = operations.finish(started).await?;
+    session
+        .printer
+        .note(&format!("Restored the volumes of stack {} on {}", restored.stack, restored.hostname));
+    operations.await_services(&restored).await?;
+    project_delivery::verify_matching(session, |spec| restored.services.contains(&spec.name)).await?;
+    Ok(restored.volumes.iter().try_for_each(|name| session.printer.line(name))?)
+}
+
+async fn connect(session: &Session) -> Result<Operations<'_>, CliError> {
+    let operations = Operations::connect(session).await?;
+    cluster_support::require(&operations.client, &[STACK_SNAPSHOTS]).await?;
+    Ok(operations)
+}
+
+async fn start(client: &Client, stack: &str, kind: Kind) -> Result<StartVolumeOperationResponse, Status> {
+    let request = StartStackOperationRequest { stack: stack.to_owned(), kind: Some(kind) };
+    Ok(client.volume_backups().start_stack_operation(request).await?.into_inner())
+}

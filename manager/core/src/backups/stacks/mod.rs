@@ -1,0 +1,191 @@
+//! The snapshots and restores of a whole stack. Each is one operation, with a part for each node.
+
+mod choice;
+mod clone;
+mod members;
+mod restore;
+
+pub(super) use members::{members, snapshots};
+
+use super::{
+    BackupError, Planned,
+    plan::Planner,
+    policy::needs_request,
+    select::{check_node, is_ready, owns},
+};
+use crate::{
+    queries::backups::is_per_node,
+    state::{
+        State,
+        derived::nodes::hostname,
+        records::{
+            backups::{Operation, Part, StackScope},
+            volumes::{Owner, Status, VolumeRecord},
+        },
+    },
+};
+use proto::{
+    model::{BackupMode, IdSource, Name, NodeId, Timestamp, User, cluster::STORAGE_LEVEL},
+    shell::quote_if_needed,
+    wire::{
+        StartStackOperationRequest,
+        start_stack_operation_request::{Kind, Restore},
+    },
+};
+
+/// Bounds the size of a transaction, which has the set of each volume.
+pub(super) const STACK_VOLUMES_MAX: usize = 64;
+
+/// Plans a user's operation on a stack.
+pub fn start_for_stack(
+    state: &State,
+    user: Option<&User>,
+    request: &StartStackOperationRequest,
+    now: Timestamp,
+    ids: &mut dyn IdSource,
+) -> Result<Planned, BackupError> {
+    if !state.has_level(STORAGE_LEVEL) {
+        return Err(BackupError::NoStackOperations);
+    }
+    let stack = accessible(state, user, &request.stack)?;
+    let mut planner = Planner::new(state, user, now, ids);
+    let operation = match request.kind.as_ref().ok_or(BackupError::Invalid("the request has no operation"))? {
+        Kind::Snapshot(_) => planner.manual_stack_snapshot(&stack)?,
+        Kind::Restore(options) if options.undo => {
+            if *options != (Restore { undo: true, ..Restore::default() }) {
+                return Err(BackupError::Invalid("--undo takes no snapshot, time or other stack"));
+            }
+            planner.stack_undo(&stack)?
+        }
+        Kind::Restore(options) => {
+            let from = source_of(state, user, &stack, options)?;
+            planner.stack_restore(&stack, &from, options)?
+        }
+    };
+    if operation.volumes.len() > STACK_VOLUMES_MAX {
+        return Err(BackupError::TooManyVolumes(stack));
+    }
+    operation.parts().iter().try_for_each(|part| check_stack_node(state, part.target))?;
+    planner.admit(operation)
+}
+
+/// Returns the names of the volumes whose snapshots a request would restore.
+pub fn restored_volumes(
+    state: &State,
+    user: Option<&User>,
+    request: &StartStackOperationRequest,
+) -> Vec<String> {
+    let Some(Kind::Restore(options)) = &request.kind else { return Vec::new() };
+    let from = accessible(state, user, &request.stack).and_then(|it| source_of(state, user, &it, options));
+    let mut names =
+        Vec::from_iter(from.iter().flat_map(|it| members(state, it)).map(|it| it.name.to_owned()));
+    names.dedup();
+    names
+}
+
+fn source_of(
+    state: &State,
+    user: Option<&User>,
+    stack: &str,
+    options: &Restore,
+) -> Result<String, BackupError> {
+    if options.from_stack.is_empty() {
+        Ok(stack.to_owned())
+    } else {
+        accessible(state, user, &options.from_stack)
+    }
+}
+
+/// Resolves a stack's ID. Any other text is a name, since volumes and snapshots outlive their stack.
+pub(super) fn name_of(state: &State, stack: &str) -> String {
+    stack
+        .parse()
+        .ok()
+        .and_then(|id| state.stack(id))
+        .map_or_else(|| stack.to_owned(), |it| it.spec.name.to_string())
+}
+
+fn accessible(state: &State, user: Option<&User>, stack: &str) -> Result<String, BackupError> {
+    let name = name_of(state, stack);
+    if name.parse::<Name>().is_err() {
+        return Err(BackupError::Invalid("invalid stack name: list the stacks with `shoal stack ls`"));
+    }
+    if owns(user, &Owner::Stack(name.clone())) {
+        Ok(name)
+    } else {
+        Err(BackupError::StackDenied(stack.to_owned()))
+    }
+}
+
+fn is_deployed(state: &State, stack: &str) -> bool {
+    stack.parse().is_ok_and(|name| state.stack_named(&name).is_some())
+}
+
+fn check_stack_node(state: &State, node: NodeId) -> Result<(), BackupError> {
+    check_node(state, node)?;
+    if state.manages_directories(node) {
+        Ok(())
+    } else {
+        Err(BackupError::OldStackNode(hostname(state, node)))
+    }
+}
+
+fn scope(stack: &str) -> Option<StackScope> {
+    Some(StackScope { name: stack.to_owned(), ..StackScope::default() })
+}
+
+impl<'a> Planner<'a> {
+    fn manual_stack_snapshot(&mut self, stack: &str) -> Result<Operation, BackupError> {
+        let (state, mut copies) = (self.state, Vec::new());
+        let members = members(state, stack);
+        if members.is_empty() && !is_deployed(state, stack) {
+            return Err(BackupError::NoStack(stack.to_owned()));
+        }
+        for copy in members.iter().filter(|it| !it.is_off).filter_map(|it| it.copy) {
+            let name = &copy.name;
+            if needs_request(state, copy) {
+                self.warnings.push(format!(
+                    "{name} is left out, because it is outside the project: to include it from now on, run `shoal \
+                     volume snapshot create {}`",
+                    quote_if_needed(name)
+                ));
+            } else if !is_ready(state, copy.node) && is_per_node(state, name, copy.node) {
+                self.warnings
+                    .push(format!("volume {name} on node {} is left out: the node is down", copy.hostname));
+            } else if copy.is_observed || copy.status != Status::Unused {
+                check_stack_node(state, copy.node)?;
+                let mode = self.checked_mode(copy, None)?;
+                if mode == BackupMode::Dump {
+                    self.warnings.push(format!(
+                        "volume {name} is stored as a dump, which `shoal stack restore` cannot load"
+                    ));
+                }
+                copies.push((copy, mode));
+            }
+        }
+        for name in members::foreign_volumes(state, stack) {
+            self.warnings.push(format!(
+                "volume {name} is left out, because it does not belong to stack {stack} alone"
+            ));
+        }
+        if copies.is_empty() {
+            return Err(BackupError::NoStackVolumes(stack.to_owned()));
+        }
+        Ok(self.stack_snapshot(stack, &copies))
+    }
+
+    /// Plans the snapshot of some volumes of a stack at one instant.
+    pub(in crate::backups) fn stack_snapshot(
+        &mut self,
+        stack: &str,
+        copies: &[(&'a VolumeRecord, BackupMode)],
+    ) -> Operation {
+        let stops = copies.iter().any(|(_, mode)| *mode == BackupMode::Stop);
+        let mut operation =
+            self.snapshot_of(copies, if stops { BackupMode::Stop } else { BackupMode::Freeze });
+        for (volume, &(copy, mode)) in operation.volumes.iter_mut().zip(copies) {
+            volume.part = Some(Part { source: copy.node, target: copy.node, mode: Some(mode) });
+        }
+        Operation { stack: scope(stack), ..operation }
+    }
+}
