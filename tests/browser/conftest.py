@@ -11,8 +11,8 @@ from tab import Tab
 
 
 def pytest_collection_modifyitems(items):
-    # Killing managers can move tasks, so those tests run last.
-    items.sort(key=lambda item: item.path.name == "test_faults.py")
+    # Killing nodes can move tasks, so those tests run last.
+    items.sort(key=lambda item: item.path.name in ("test_faults.py", "test_snapshots.py"))
 
 
 @pytest.fixture(scope="session")

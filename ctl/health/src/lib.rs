@@ -18,7 +18,7 @@ mod tests;
 mod text;
 pub mod wording;
 
-pub use checks::backups::{BackupProblem, backup_problem};
+pub use checks::backups::{BackupProblem, awaits_restore, backup_problem};
 pub use checks::data_path::data_path_faults;
 pub use observe::observe;
 pub use observed::{Observed, service_name, stack_of};

@@ -86,6 +86,7 @@ impl Object {
             advice: None,
             cause: None,
             alerts: harm != Harm::Progress,
+            restore_from: String::new(),
         }
     }
 }
@@ -104,6 +105,8 @@ pub(crate) struct Problem {
     /// The subject of the lost node that explains the problem.
     pub cause: Option<String>,
     pub alerts: bool,
+    /// The ID of the failed node, if a restore of this volume solves the problem.
+    pub restore_from: String,
 }
 
 impl Problem {
@@ -145,6 +148,7 @@ impl Problem {
             command: self.command.clone(),
             is_critical: self.harm.is_critical(),
             page: self.object.page.clone(),
+            restore_from: self.restore_from.clone(),
             ..Default::default()
         }
     }

@@ -95,6 +95,9 @@ rpcs! {
     }
     VolumeBackupsClient {
         list_volume_backups(ListVolumeBackupsRequest) -> ListVolumeBackupsResponse;
+        set_backup_policy(SetBackupPolicyRequest) -> SetBackupPolicyResponse;
+        start_stack_operation(StartStackOperationRequest) -> StartVolumeOperationResponse;
+        start_volume_operation(StartVolumeOperationRequest) -> StartVolumeOperationResponse;
     }
 }
 

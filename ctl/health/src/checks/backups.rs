@@ -2,7 +2,7 @@
 
 use crate::{
     causes::LostNodes,
-    problem::{Check, Harm, Object},
+    problem::{Check, Harm, Object, Problem},
     wording::counted,
 };
 use docker_core::times::{self, rfc3339};
@@ -102,7 +102,12 @@ pub(crate) fn check(
         };
         // The leader makes a missing copy by itself. If that fails or takes too long, the volume has an error or is late.
         let is_copying = harm == Harm::Risk && volume.error.is_empty() && !volume.is_late;
-        problems.push(problem.caused_by(lost.of_backup(volume)).alerts_if(!is_copying));
+        let restore_from =
+            if awaits_restore(listed, volume) { volume.node_id.clone() } else { String::new() };
+        problems.push(Problem {
+            restore_from,
+            ..problem.caused_by(lost.of_backup(volume)).alerts_if(!is_copying)
+        });
     }
     for VolumeBackupStatus { name, hostname, stack, .. } in &listed.left_behind {
         let copy = format!("--node {} {}", quote_if_needed(hostname), quote_if_needed(name));
@@ -166,6 +171,18 @@ fn summary(listed: &ListVolumeBackupsResponse, nodes: &[Node]) -> String {
 fn has_short_keep(volume: &VolumeBackupStatus) -> bool {
     let policy = volume.policy.clone().and_then(|policy| BackupPolicy::try_from(policy).ok());
     policy.is_some_and(|policy| policy.check_keep().is_err())
+}
+
+/// Returns whether a volume's services wait for its node, and a restore could start them on another now.
+pub fn awaits_restore(listed: &ListVolumeBackupsResponse, volume: &VolumeBackupStatus) -> bool {
+    volume.is_unreachable
+        && !volume.services.is_empty()
+        && !listed.holds_services
+        && volume.snapshots.first().is_some_and(|it| it.mode() != BackupMode::Dump)
+        && listed
+            .operations
+            .iter()
+            .all(|it| it.is_finished || it.kind != "restore" || !it.volumes.contains(&volume.name))
 }
 
 /// Returns the most urgent problem of a volume. `is_lost` is whether its node was removed.

@@ -1,6 +1,6 @@
 //! The RPCs behind each action.
 
-use super::{Action, Kind};
+use super::{Action, Kind, backups};
 use crate::api::Api;
 use proto::wire::{
     Availability, ControlRolloutRequest, GetNodeRequest, GetServiceRequest, ListReleasesRequest, PayloadKind,
@@ -13,8 +13,8 @@ use tonic::{Code, Status};
 
 const ATTEMPTS: usize = 10;
 
-/// Applies an action, and retries if the object changes between the read and the write.
-pub async fn run(api: &Api, action: &Action) -> Result<(), Status> {
+/// Applies an action, and retries if the object changes between the read and the write. Returns the warnings.
+pub async fn run(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
     for _ in 1..ATTEMPTS {
         match attempt(api, action).await {
             Err(error) if error.code() == Code::Aborted => {}
@@ -24,9 +24,13 @@ pub async fn run(api: &Api, action: &Action) -> Result<(), Status> {
     attempt(api, action).await
 }
 
-async fn attempt(api: &Api, action: &Action) -> Result<(), Status> {
+async fn attempt(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
     let target = action.target.clone();
-    match action.kind {
+    let applied = match action.kind {
+        Kind::SnapshotStack => return backups::snapshot_stack(api, action).await,
+        Kind::RestoreStack | Kind::UndoRestore => return backups::restore_stack(api, action).await,
+        Kind::RestoreVolume => return backups::restore_volume(api, action).await,
+        Kind::Schedule => return backups::schedule(api, action).await,
         Kind::Scale => update_service(api, action, scale).await,
         Kind::Restart => update_service(api, action, restart).await,
         Kind::RollBack => {
@@ -51,7 +55,8 @@ async fn attempt(api: &Api, action: &Action) -> Result<(), Status> {
             api.remove_cluster_image(RemoveClusterImageRequest { reference: target }).await.map(drop)
         }
         Kind::RemoveUser => api.remove_user(RemoveUserRequest { user: target }).await.map(drop),
-    }
+    };
+    applied.map(|()| Vec::new())
 }
 
 async fn roll_back_stack(api: &Api, action: &Action) -> Result<(), Status> {

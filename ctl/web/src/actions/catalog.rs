@@ -9,6 +9,11 @@ pub enum Kind {
     Promote,
     Resume,
     StartJob,
+    SnapshotStack,
+    RestoreStack,
+    UndoRestore,
+    RestoreVolume,
+    Schedule,
     Drain,
     Activate,
     RemoveService,
@@ -26,7 +31,7 @@ pub struct Entry {
     /// The name in URLs.
     pub slug: &'static str,
     pub label: &'static str,
-    /// The CLI's arguments before the target.
+    /// The CLI's arguments before the value and the target.
     pub command: &'static str,
     pub effect: &'static str,
     pub is_destructive: bool,
@@ -98,6 +103,50 @@ pub const ENTRIES: &[Entry] = &[
         label: "Run now",
         command: "job start",
         effect: "Starts a run of the job.",
+        is_destructive: false,
+    },
+    Entry {
+        kind: Kind::SnapshotStack,
+        slug: "snapshot-stack",
+        label: "Take snapshot",
+        command: "stack snapshot",
+        effect: "Stores all volumes of the stack at one instant. The services that write to them pause briefly.",
+        is_destructive: false,
+    },
+    Entry {
+        kind: Kind::RestoreStack,
+        slug: "restore-stack",
+        label: "Restore",
+        command: "stack restore --snapshot",
+        effect: "Stops the services that use the stack's volumes, and switches all of those to the snapshot. The \
+                 current data is kept, so this can be undone.",
+        is_destructive: true,
+    },
+    Entry {
+        kind: Kind::UndoRestore,
+        slug: "undo-restore",
+        label: "Undo restore",
+        command: "stack restore --undo",
+        effect: "Stops the services that use the stack's volumes, and returns to the data that the last restore \
+                 replaced. The current data is kept.",
+        is_destructive: true,
+    },
+    Entry {
+        kind: Kind::RestoreVolume,
+        slug: "restore-volume",
+        label: "Restore on another node",
+        command: "volume restore --any-node --from",
+        effect: "Restores the newest snapshot of this volume, and of those that are mounted with it, on a node that fits \
+                 their services. Later writes are not in it: if the old node returns, it keeps them in a separate volume.",
+        is_destructive: true,
+    },
+    Entry {
+        kind: Kind::Schedule,
+        slug: "schedule",
+        label: "Schedule",
+        command: "volume update --backup",
+        effect: "Takes snapshots of the volume on a schedule. Volumes of a stack with the same schedule are taken at one \
+                 instant.",
         is_destructive: false,
     },
     Entry {

@@ -1,6 +1,7 @@
 //! Changes to the cluster. A button opens a dialog with the equivalent command, whose form applies the change.
 
 mod apply;
+mod backups;
 mod catalog;
 
 use crate::{api::Api, http::response::Response, page::Page, params::Params, ui};
@@ -16,6 +17,8 @@ pub struct Action {
     pub target: String,
     /// The object's name for display.
     pub name: String,
+    /// The snapshot to restore, the node to leave, or the backup policy to set; empty for other kinds.
+    pub value: String,
     /// The replica count to scale to.
     pub replicas: Option<u32>,
     /// The revision or release to roll back to; by default the previous one.
@@ -30,10 +33,15 @@ impl Action {
             kind,
             target: target.to_owned(),
             name: target.to_owned(),
+            value: String::new(),
             replicas: None,
             to: None,
             seen: None,
         }
+    }
+
+    pub fn with_value(self, value: &str) -> Self {
+        Self { value: value.to_owned(), ..self }
     }
 
     pub fn parse(kind: &str, params: &Params) -> Result<Self, Status> {
@@ -44,7 +52,7 @@ impl Action {
             (target, name) => (target.to_owned(), name.to_owned()),
         };
         let (replicas, to, seen) = (params.number("replicas")?, params.number("to")?, params.number("seen")?);
-        Ok(Self { kind, target, name, replicas, to, seen })
+        Ok(Self { kind, target, name, value: params.get("value").to_owned(), replicas, to, seen })
     }
 
     fn url(&self) -> String {
@@ -56,20 +64,32 @@ impl Action {
                 params = params.with(name, number);
             }
         }
+        if !self.value.is_empty() {
+            params = params.with("value", &self.value);
+        }
         params.url(&format!("actions/{}", self.kind.entry().slug))
     }
 
     fn command(&self) -> String {
         let to = self.to.map(|revision| format!(" --to {revision}")).unwrap_or_default();
         let replicas = self.replicas.map(|replicas| format!("={replicas}")).unwrap_or_default();
-        format!("shoal {}{to} {}{replicas}", self.kind.entry().command, ui::format::shell_word(&self.target))
+        let value = if self.value.is_empty() {
+            String::new()
+        } else {
+            format!(" {}", ui::format::shell_word(&self.value))
+        };
+        format!(
+            "shoal {}{value}{to} {}{replicas}",
+            self.kind.entry().command,
+            ui::format::shell_word(&self.target)
+        )
     }
 
     /// Renders the button that opens the dialog. Its ID keeps an update from turning it into another action's button.
     pub fn button(&self) -> Markup {
         let entry = self.kind.entry();
         html! {
-            button.button type="button" id={ (entry.slug) "-" (self.target) "-" (self.to.unwrap_or(0)) }
+            button.button type="button" id={ (entry.slug) "-" (self.target) "-" (self.to.unwrap_or(0)) @if self.kind != Kind::Schedule { (self.value) } }
                 hx-get=(self.url()) hx-target="#dialog" aria-haspopup="dialog" { (entry.label) }
         }
     }
@@ -96,10 +116,20 @@ impl Action {
                         input #replicas type="number" name="replicas" min="0" value=[self.replicas] required autofocus;
                     }
                 }
+                @if self.kind == Kind::Schedule {
+                    label.field {
+                        "Policy"
+                        input #policy type="text" name="policy" value=(self.value) required autofocus autocomplete="off"
+                            spellcheck="false" aria-describedby="policy-help";
+                    }
+                    p.detail #policy-help {
+                        "For example " code { "@hourly" } ", " code { "0 3 * * *,keep=90d" } ", or " code { "off" } "."
+                    }
+                }
                 (ui::command(&self.command()))
                 div #dialog-error {}
                 footer.buttons {
-                    button.button type="button" data-close autofocus[self.kind != Kind::Scale] { "Cancel" }
+                    button.button type="button" data-close autofocus[!matches!(self.kind, Kind::Scale | Kind::Schedule)] { "Cancel" }
                     button #dialog-submit .button.primary.danger[entry.is_destructive] { (entry.label) }
                 }
             }
@@ -110,16 +140,31 @@ impl Action {
 /// Applies the action of a submitted dialog.
 pub async fn submit(api: &Api, mut action: Action, form: &Params) -> Result<Response, Status> {
     action.replicas = form.number("replicas")?.or(action.replicas);
-    apply::run(api, &action).await?;
+    if action.kind == Kind::Schedule {
+        action.value = form.get("policy").trim().to_owned();
+    }
+    let warnings = apply::run(api, &action).await?;
+    let is_running = matches!(
+        action.kind,
+        Kind::SnapshotStack | Kind::RestoreStack | Kind::UndoRestore | Kind::RestoreVolume
+    );
+    let outcome = html! { p { (ui::Tone::Good.badge(if is_running { "Started" } else { "Applied" })) " " code { (action.command()) } } };
     Ok(match action.kind {
+        // A toast would disappear before they are read.
+        _ if !warnings.is_empty() => Response::html(html! {
+            form method="dialog" {
+                h2 #dialog-title { (action.kind.entry().label) ": " (action.name) }
+                (outcome)
+                @for warning in &warnings { (ui::notice(ui::Tone::Warning, ui::format::sentence(warning))) }
+                footer.buttons { button.button.primary type="button" data-close autofocus { "Close" } }
+            }
+        })
+        .header("hx-retarget", "#dialog"),
         // These remove the object of the open page.
         Kind::RemoveService => Response::navigate(&Page::Services.url()),
         Kind::RemoveStack => Response::navigate(&Page::Stacks.url()),
         Kind::RemoveNode => Response::navigate(&Page::Nodes.url()),
-        _ => {
-            Response::html(html! { p { (ui::Tone::Good.badge("Applied")) " " code { (action.command()) } } })
-                .header("hx-retarget", "#toast")
-        }
+        _ => Response::html(outcome).header("hx-retarget", "#toast"),
     })
 }
 
@@ -134,12 +179,14 @@ mod tests {
         assert_eq!(scale.command(), "shoal service scale web=3");
         let rollback = Action { to: Some(2), ..Action::new(Kind::RollBack, "a b") };
         assert_eq!(rollback.command(), "shoal service rollback --to 2 'a b'");
+        let schedule = Action::new(Kind::Schedule, "db").with_value("0 3 * * *");
+        assert_eq!(schedule.command(), "shoal volume update --backup '0 3 * * *' db");
     }
 
     #[test]
     fn every_action_survives_its_url_and_escapes_its_target() {
         for entry in catalog::ENTRIES {
-            let action = Action { seen: Some(7), ..Action::new(entry.kind, SCRIPT) };
+            let action = Action { seen: Some(7), ..Action::new(entry.kind, SCRIPT).with_value(SCRIPT) };
             let url = action.url();
             let (kind, query) = url.strip_prefix("actions/").unwrap().split_once('?').unwrap();
             assert_eq!(Action::parse(kind, &Params::parse(query.as_bytes())).unwrap(), action);

@@ -75,7 +75,7 @@ fn row(cx: &Context, alert: &Alert) -> Row<5> {
     let cells = [
         incident::name(&cause),
         state(alert).badge(),
-        incident::explanation(&cause, is_firing || is_notice(alert)),
+        incident::explanation(&cause, is_firing || is_notice(alert), &|_| ui::nothing()),
         html! { (cx.time(alert.started_at)) p.detail { (format::minute(alert.started_at)) " UTC" } },
         html! { @if !is_notice(alert) { (in_words(Duration::from_millis(end.abs_diff(alert.started_at)))) } },
     ];

@@ -21,6 +21,7 @@ mod routes;
 mod secrets;
 mod service;
 mod services;
+mod stack_data;
 mod stacks;
 mod task;
 mod tasks;

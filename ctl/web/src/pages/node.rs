@@ -37,7 +37,7 @@ fn view(cx: &Context, node: &Node, allocation: NodeAllocation, tasks: &[Task], l
     };
     html! {
         (ui::object_heading(&Page::Nodes, nodes::name(node), status::node(node).badge(), buttons))
-        (incident::list(&cx.incidents, &|part| incident::is_about_node(part, nodes::name(node))))
+        (incident::list(&cx.caller, &cx.incidents, &|part| incident::is_about_node(part, nodes::name(node))))
         (facts(node, allocation, load))
         (charts::section(cx, load, load_series::Kind::Node, false))
         (tasks::section(cx, tasks, std::slice::from_ref(node), "shoal service explain SERVICE"))

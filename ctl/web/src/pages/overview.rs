@@ -24,7 +24,7 @@ pub async fn load(api: &Api, cx: &Context, load: &Load) -> Result<Markup, Status
     Ok(html! {
         (cx.heading("The health of the cluster and its applications.", super::deploy::button(cx, "")))
         @if incidents.is_empty() { (ui::notice(Tone::Good, html! { strong { "No problems." } " All checks pass." })) }
-        (incident::list(&incidents, &|_| true))
+        (incident::list(&cx.caller, &incidents, &|_| true))
         div.checks { @for check in status.health_checks() { (tile(&check)) } }
         (fleet.summary(SHOWN, load))
         (events::summary(cx, &events, SHOWN))

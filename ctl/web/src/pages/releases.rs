@@ -48,6 +48,7 @@ fn card(cx: &Context, stack: &str, release: &Release, newest: u64) -> Markup {
             }
             (ui::detail(&release.message))
             @if release.restores > 0 { p.detail { "Restores release " (release.restores) } }
+            @if !release.snapshot.is_empty() { p.detail { "Took snapshot " code { (release.snapshot) } " first" } }
             @if let Some(failure) = &release.failure { p.detail { (failure.service) ": " (failure.reason) } }
             @for service in &release.services {
                 @if service.withdrawn {

@@ -30,7 +30,7 @@ async fn overview(api: &Api, cx: &Context, host: &str, load: &Load) -> Result<Ma
     if listed.is_empty() {
         return Err(Status::not_found(format!("no route has the host {host}: choose one under Routes")));
     }
-    let problems = incident::list(&cx.incidents, &|part| {
+    let problems = incident::list(&cx.caller, &cx.incidents, &|part| {
         part.name == host || listed.iter().any(|it| incident::is_about_service(part, &it.service))
     });
     Ok(html! { (problems) (charts::section(cx, load, Kind::Route, true)) (routes::section(&listed)) })

@@ -1,6 +1,6 @@
 //! The list of stacks, and the page of one.
 
-use super::{deploy, logs, releases, routes, services};
+use super::{deploy, logs, releases, routes, services, stack_data};
 use crate::{
     actions::{Action, Kind},
     api::Api,
@@ -42,11 +42,12 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
 }
 
 pub async fn load_one(api: &Api, cx: &Context, stack: &str) -> Result<Markup, Status> {
-    let (stack, all, mut listed, history) = tokio::try_join!(
+    let (stack, all, mut listed, history, backups) = tokio::try_join!(
         api.get_stack(GetStackRequest { stack: stack.to_owned() }),
         api.list_services(ListServicesRequest {}),
         api.list_routes(ListRoutesRequest {}),
         releases::list(api, stack),
+        super::volumes::backups(api, stack),
     )?;
     let name = name(&stack);
     let members: Vec<_> = all.services.iter().filter(|service| service_stack(service) == name).collect();
@@ -60,9 +61,10 @@ pub async fn load_one(api: &Api, cx: &Context, stack: &str) -> Result<Markup, St
         @if cx.page.log_target().is_some() {
             (logs::view(cx))
         } @else {
-            (incident::list(&cx.incidents, &|part| part.stack == name))
+            (incident::list(&cx.caller, &cx.incidents, &|part| part.stack == name))
             (ui::section("Services", services::list(cx, members)))
             (routes::section(&listed.routes))
+            (stack_data::sections(cx, name, &backups))
             (releases::section(cx, name, &history))
         }
     })

@@ -28,17 +28,25 @@ const SET_POLICY: &str = "shoal volume update --backup @daily VOLUME";
 
 pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
     let listed = api.list_cluster_volumes(ListClusterVolumesRequest::default()).await?;
-    let backups = match api.list_volume_backups(ListVolumeBackupsRequest::default()).await {
-        // Older managers have no backups.
-        Err(error) if error.code() == Code::Unimplemented => Default::default(),
-        backups => backups?,
-    };
+    let backups = backups(api, "").await?;
     Ok(html! {
         (cx.heading("Persistent data on all nodes.", ui::nothing()))
         (ui::missing_nodes(&listed.failures))
         (notices(&listed.volumes, &backups))
         (LIST.view(cx, &listed.volumes, keywords, |it| row(cx, it, &backups)))
     })
+}
+
+/// Lists the backups of a stack, or all for an empty name.
+pub async fn backups(api: &Api, stack: &str) -> Result<ListVolumeBackupsResponse, Status> {
+    match api
+        .list_volume_backups(ListVolumeBackupsRequest { stack: stack.to_owned(), ..Default::default() })
+        .await
+    {
+        // Older managers have no backups.
+        Err(error) if error.code() == Code::Unimplemented => Ok(Default::default()),
+        backups => backups,
+    }
 }
 
 fn backup_of<'a>(
@@ -99,7 +107,7 @@ fn row(cx: &Context, listed: &ClusterVolume, backups: &ListVolumeBackupsResponse
     Row(format!("{}-{}", listed.node_id, volume.name), cells)
 }
 
-fn last_backup(cx: &Context, volume: &VolumeBackupStatus) -> Markup {
+pub fn last_backup(cx: &Context, volume: &VolumeBackupStatus) -> Markup {
     html! {
         @if let Some(snapshot) = volume.snapshots.first() { (cx.time(snapshot.created_at)) " " }
         @if !volume.error.is_empty() { (Tone::Bad.badge("Failed")) }

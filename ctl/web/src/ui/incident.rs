@@ -1,7 +1,11 @@
 //! Incidents, each with its cause, its effects and the next command.
 
 use super::{Tone, command, format::sentence};
-use crate::page::Page;
+use crate::{
+    actions::{Action, Kind},
+    caller::Caller,
+    page::Page,
+};
 use maud::{Markup, html};
 use proto::wire::Incident;
 
@@ -26,14 +30,14 @@ pub fn is_about_node(part: &Incident, name: &str) -> bool {
 }
 
 /// Renders the incidents with a relevant cause or effect, if there are any.
-pub fn list(all: &[Incident], is_relevant: &dyn Fn(&Incident) -> bool) -> Markup {
+pub fn list(caller: &Caller, all: &[Incident], is_relevant: &dyn Fn(&Incident) -> bool) -> Markup {
     let incidents: Vec<&Incident> = all.iter().filter(|incident| parts(incident).any(is_relevant)).collect();
     let Some(worst) = incidents.iter().copied().map(tone).min() else { return super::nothing() };
     let items = incidents.iter().map(|incident| {
         html! {
             li.incident {
                 div { (name(incident)) (tone(incident).badge(if incident.is_critical { "critical" } else { "warning" })) }
-                (explanation(incident, true))
+                (explanation(incident, true, &|part| restore_button(caller, part)))
             }
         }
     });
@@ -55,14 +59,20 @@ pub fn name(incident: &Incident) -> Markup {
     }
 }
 
-/// Renders the cause and the effects. Only a current incident has next steps.
-pub fn explanation(incident: &Incident, is_current: bool) -> Markup {
+fn restore_button(caller: &Caller, part: &Incident) -> Markup {
+    let restore = Action::new(Kind::RestoreVolume, &part.name).with_value(&part.restore_from);
+    html! { @if !part.restore_from.is_empty() && caller.may_change(&part.stack) { div.buttons { (restore.button()) } } }
+}
+
+/// Renders the cause and the effects, each with its buttons. Only a current incident has next steps.
+pub fn explanation(incident: &Incident, is_current: bool, buttons: &dyn Fn(&Incident) -> Markup) -> Markup {
     let next_step = |line: &str| html! { @if is_current && !line.is_empty() { (command(line)) } };
     let effects = incident.effects.iter().map(|effect| {
         html! {
             li {
                 p { (name(effect)) ": " (effect.reason) }
                 @if effect.command != incident.command { (next_step(&effect.command)) }
+                (buttons(effect))
             }
         }
     });
@@ -70,6 +80,7 @@ pub fn explanation(incident: &Incident, is_current: bool) -> Markup {
         div.explanation {
             p { (sentence(&incident.reason)) }
             (next_step(&incident.command))
+            (buttons(incident))
             @if !incident.effects.is_empty() { div.effects { p.detail { "Effects" } (collapsed(effects.collect())) } }
         }
     }
@@ -91,7 +102,9 @@ mod tests {
     #[test]
     fn a_service_shows_the_cause_of_its_problem() {
         let node = Incident { effects: vec![incident("service", "db")], ..incident("node", "w1") };
-        let view = list(&[node, incident("service", "web")], &|part| is_about_service(part, "db"));
+        let view = list(&Caller::new(None), &[node, incident("service", "web")], &|part| {
+            is_about_service(part, "db")
+        });
         assert!(view.0.contains("href=\"services/db\""));
         assert_eq!(
             text(view),
@@ -108,7 +121,20 @@ mod tests {
     #[test]
     fn reasons_stay_text_and_links_stay_in_the_dashboard() {
         let odd = Incident { reason: SCRIPT.into(), page: "//example.com".into(), ..incident("node", "w1") };
-        let view = list(&[odd], &|_| true).0;
+        let view = list(&Caller::new(None), &[odd], &|_| true).0;
         assert!(!view.contains("<script") && !view.contains("href"), "{view}");
+    }
+
+    #[test]
+    fn only_an_operator_of_its_stack_is_offered_the_restore_of_a_volume() {
+        let volume = Incident { restore_from: "n1".into(), stack: "shop".into(), ..incident("volume", "db") };
+        let node = [Incident { effects: vec![volume], ..incident("node", "w1") }];
+        let is_offered = |stack: &str| {
+            let caller = Caller { stacks: vec![stack.into()], ..Caller::new(None) };
+            list(&caller, &node, &|_| true)
+                .0
+                .contains("actions/restore-volume?name=db&amp;target=db&amp;value=n1")
+        };
+        assert_eq!(["shop", "blog"].map(is_offered), [true, false]);
     }
 }

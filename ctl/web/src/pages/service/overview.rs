@@ -27,7 +27,7 @@ pub async fn load(api: &Api, cx: &Context, service: &Service, load: &Load) -> Re
     listed.routes.retain(|route| route.service_id == service.id);
     let explain = format!("shoal service explain {}", ui::format::shell_word(service_name(service)));
     Ok(html! {
-        (incident::list(&cx.incidents, &|part| incident::is_about_service(part, service_name(service))))
+        (incident::list(&cx.caller, &cx.incidents, &|part| incident::is_about_service(part, service_name(service))))
         @if let Some(status) = &service.rollout { (rollout(cx, status)) }
         @if let Some(job) = service.job.as_ref().filter(|job| !job.failure.is_empty()) {
             (ui::notice(Tone::Bad, sentence(&job.failure)))

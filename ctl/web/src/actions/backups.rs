@@ -1,0 +1,64 @@
+//! The RPCs behind the actions on snapshots. Each returns the managers' warnings.
+
+use super::{Action, Kind};
+use crate::api::Api;
+use proto::{
+    model::BackupPolicy,
+    wire::{
+        self, ListVolumeBackupsRequest, SetBackupPolicyRequest, StartStackOperationRequest,
+        StartVolumeOperationRequest, start_stack_operation_request as stack,
+        start_volume_operation_request as volume,
+    },
+};
+use tonic::Status;
+
+pub async fn snapshot_stack(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
+    start(api, action, stack::Kind::Snapshot(stack::Snapshot {})).await
+}
+
+pub async fn restore_stack(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
+    let (snapshot, undo) = (action.value.clone(), action.kind == Kind::UndoRestore);
+    start(api, action, stack::Kind::Restore(stack::Restore { snapshot, undo, ..Default::default() })).await
+}
+
+async fn start(api: &Api, action: &Action, kind: stack::Kind) -> Result<Vec<String>, Status> {
+    let request = StartStackOperationRequest { stack: action.target.clone(), kind: Some(kind) };
+    Ok(api.start_stack_operation(request).await?.warnings)
+}
+
+/// Restores a volume on another node. If its own has returned since the dialog was opened, a restore would discard current data.
+pub async fn restore_volume(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
+    let (name, node) = (action.target.clone(), action.value.clone());
+    let listed = list(api, action).await?;
+    if !listed.volumes.iter().any(|it| it.node_id == node && health::awaits_restore(&listed, it)) {
+        return Err(Status::failed_precondition(format!(
+            "volume {name} no longer waits for a restore: close this dialog and review it"
+        )));
+    }
+    let kind = volume::Kind::Restore(volume::Restore { may_leave_node: true, ..Default::default() });
+    Ok(api
+        .start_volume_operation(StartVolumeOperationRequest { volume: name, node, kind: Some(kind) })
+        .await?
+        .warnings)
+}
+
+/// Sets a volume's policy, and keeps its commands, which the dialog does not show.
+pub async fn schedule(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
+    let parsed = action.value.parse::<BackupPolicy>();
+    let mut policy =
+        wire::BackupPolicy::from(&parsed.map_err(|error| Status::invalid_argument(error.to_string()))?);
+    let known = list(api, action).await?.volumes.into_iter().find_map(|it| it.policy);
+    if let Some(known) = known.filter(|_| policy.cron != "off") {
+        (policy.before, policy.after) = (known.before, known.after);
+        if policy.mode() == wire::BackupMode::Dump {
+            policy.command = known.command;
+        }
+    }
+    let request = SetBackupPolicyRequest { volume: action.target.clone(), policy: Some(policy) };
+    Ok(api.set_backup_policy(request).await?.warnings)
+}
+
+async fn list(api: &Api, action: &Action) -> Result<wire::ListVolumeBackupsResponse, Status> {
+    api.list_volume_backups(ListVolumeBackupsRequest { volume: action.target.clone(), ..Default::default() })
+        .await
+}

@@ -1,0 +1,69 @@
+"""A stack's page takes, schedules and restores snapshots, and an incident restores a volume elsewhere."""
+
+import json
+
+import pytest
+from cluster import wait_until
+from demo import trial_service
+from playwright.sync_api import expect
+
+
+def note(cluster, text=None):
+    script = f"echo {text} >/data/note" if text else "cat /data/note"
+    return cluster.shoal("exec", "trial_app.1", "sh", "-c", script)
+
+
+@pytest.fixture
+def notes(cluster, cleanup):
+    """Deploys the stack `trial` with a volume on the worker, which has the note `first`."""
+    cleanup.callback(cluster.shoal, "stack", "rm", "--volumes", "--snapshots", "--force", "trial")
+    service = trial_service(volumes=["data:/data"])
+    compose = json.dumps({"services": {"app": service}, "volumes": {"data": {}}})
+    managers = ("m1", "m2", "m3")
+    try:
+        for node in managers:
+            cluster.shoal("node", "update", "--availability=pause", node)
+        cluster.shoal("stack", "deploy", "-c", "-", "trial", stdin=compose)
+    finally:
+        for node in managers:
+            cluster.shoal("node", "update", "--availability=active", node)
+    note(cluster, "first")
+
+
+def test_snapshots_are_scheduled_taken_and_restored_also_on_another_node(cluster, notes, local, cleanup):
+    tab = local("shopkeeper")
+    tab.allow_errors("status of 400")
+    tab.open("stacks/trial")
+    expect(tab.row("trial_data")).to_contain_text("Unprotected")
+    tab.button("Schedule").click()
+    tab.dialog.get_by_label("Policy").fill("@daily,keep=6m")
+    tab.dialog.get_by_role("button", name="Schedule").click()
+    expect(tab.dialog.get_by_role("alert")).to_contain_text("`m` means minutes")
+    tab.dialog.get_by_label("Policy").fill("@yearly,keep=400d,copies=1")
+    tab.dialog.get_by_role("button", name="Schedule").click()
+    expect(tab.dialog).to_contain_text("backup key")
+    tab.dialog.get_by_role("button", name="Close").click()
+    expect(tab.row("All volumes")).to_have_count(1)
+    first = cluster.shoal("stack", "snapshots", "-q", "trial")
+
+    note(cluster, "second")
+    tab.act("Take snapshot", "shoal stack snapshot trial")
+    expect(tab.row("All volumes")).to_have_count(2)
+    assert cluster.last_change() == ("shopkeeper", "StartStackOperation")
+    expect(tab.main).not_to_contain_text("in progress")
+    tab.act("Restore", f"shoal stack restore --snapshot {first} trial", within=tab.row(first))
+    wait_until("the first note is back", lambda: note(cluster) == "first")
+    expect(tab.main).to_contain_text("The restore has completed")
+    tab.act("Undo restore", "shoal stack restore --undo trial")
+    wait_until("the second note is back", lambda: note(cluster) == "second")
+
+    cleanup.callback(wait_until, "w1 is ready", lambda: cluster.inspect("node", "w1", ".Status.State") == "ready")
+    cleanup.callback(cluster.up)
+    cluster.kill("w1")
+    tab.button("Restore on another node").click()
+    tab.dialog.get_by_role("button", name="Restore on another node").click()
+    expect(tab.dialog).to_contain_text("diverged")
+    tab.dialog.get_by_role("button", name="Close").click()
+    wait_until("the service runs elsewhere", lambda: note(cluster) == "second")
+    expect(tab.row("trial_data")).not_to_contain_text("w1")
+    expect(tab.button("Restore on another node")).to_have_count(0)
