@@ -23,10 +23,12 @@ mod jobs_end;
 pub mod members_agree;
 mod moves_keep_their_pace;
 mod moves_make_things_better;
+mod no_hold_outlives_its_operation;
 mod no_host_port_twice;
 mod no_leases_are_left;
 pub mod no_number_twice;
 mod no_port_of_every_node_twice;
+pub mod no_task_starts_on_a_replaced_copy;
 mod no_time_is_overdue;
 mod no_two_tasks_of_a_slot_run;
 mod nodes_know_their_networks;
@@ -49,6 +51,7 @@ mod tags_are_followed;
 mod tasks_find_their_data;
 mod tasks_that_wait_have_to;
 mod the_best_node_is_taken;
+pub mod the_last_good_snapshot_stays;
 mod update_respects_parallelism;
 mod volumes_have_one_writer;
 
@@ -58,7 +61,10 @@ use each_time_has_one_run::Begun;
 use manager_core::{
     Decision,
     queries::contacts::Liveness,
-    state::{Change, Event, EventKind, ObjectId, State, Transaction},
+    state::{
+        Change, Event, EventKind, ObjectId, State, Transaction, derived::volume_binding::kept_volumes,
+        records::backups::OperationId,
+    },
 };
 use numbers_do_not_swing::Swings;
 use proto::model::{IdSource, Node, NodeId, ServiceId, Task, TaskId, TaskState, Timestamp};
@@ -142,6 +148,10 @@ pub struct Promises {
     pub draining: Draining,
     /// How numbers follow loads.
     pub swings: Swings,
+    /// The data that each copy of a volume has.
+    pub copies: no_task_starts_on_a_replaced_copy::Copies,
+    /// The stored snapshots.
+    pub repositories: the_last_good_snapshot_stays::Repositories,
     begun: Begun,
     containers: Containers,
     disks: tasks_find_their_data::Disks,
@@ -161,6 +171,8 @@ impl Promises {
         generic_resources_are_owned_once::check(step)?;
         contents_stay_while_used::check(step)?;
         referenced_images_stay::check(step)?;
+        the_last_good_snapshot_stays::check(step)?;
+        self.copies.check(step)?;
         self.begun.check(step)?;
         self.swings.check(step)?;
         budgets_are_kept::check(step, now)?;
@@ -181,8 +193,22 @@ impl Promises {
         generic_resources_are_owned_once::check_containers(&self.containers, task, node)?;
         volumes_have_one_writer::check(&self.containers, task, node)?;
         self.disks.start(task, node)?;
+        self.copies.start(task, node, state)?;
         self.containers.start(task, node);
         Ok(())
+    }
+
+    /// Records that an operation has put its data into a node's copy of a volume.
+    pub fn volume_committed(&mut self, name: &str, node: NodeId, operation: OperationId) {
+        self.disks.add(name, node);
+        self.copies.commit(name, node, operation);
+    }
+
+    /// Returns whether a running container has mounted a node's copy of a volume.
+    pub fn is_mounted(&self, name: &str, node: NodeId) -> bool {
+        self.containers
+            .running()
+            .any(|it| it.node == node && kept_volumes(&it.task.spec.task).any(|it| it == name))
     }
 
     /// How many containers were ever started.
@@ -218,6 +244,7 @@ pub fn after_pass(
             .map_err(|refusal| plan_rests::broken(format!("a decision does not apply: {refusal}")))?;
         running_tasks_are_kept::check(&before, transaction, &next)?;
     }
+    no_hold_outlives_its_operation::check(&next, now, liveness)?;
     drains_end_in_time::check(&next, now, decision.wake_at)?;
     no_time_is_overdue::check(&next, liveness.wall(now))?;
     plan_rests::check(&next, now, liveness, decision.wake_at, ids)

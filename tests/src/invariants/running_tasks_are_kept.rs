@@ -3,7 +3,7 @@
 use super::{Broken, Kept, holds_node, named};
 use manager_core::{
     queries::placement,
-    state::{Change, State, Transaction},
+    state::{Change, State, Transaction, derived::volume_binding::kept_volumes, records::backups::Phase},
 };
 use proto::model::{Availability, DesiredState, Task, TaskState};
 
@@ -15,6 +15,7 @@ pub(super) fn check(before: &State, transaction: &Transaction, after: &State) ->
             && (task.desired, task.status.state) == (DesiredState::Running, TaskState::Running)
             && is_wanted(after, task)
             && !is_replaced(after, task)
+            && !is_held(after, task)
         {
             let what = format!("{}, is stopped although nothing has replaced it", named(task));
             return Err(Broken::new("running_tasks_are_kept", what));
@@ -32,6 +33,12 @@ fn is_wanted(state: &State, task: &Task) -> bool {
         && service.job.as_ref().is_none_or(|run| run.end.is_none())
         && node.spec.availability != Availability::Drain
         && placement::may_keep(node, &task.spec.task)
+}
+
+/// Returns whether a snapshot, restore or move needs a task stopped.
+fn is_held(state: &State, task: &Task) -> bool {
+    let holding = state.backups().active().filter(|it| it.kind.stops_tasks() && it.phase >= Phase::Stopping);
+    holding.flat_map(|it| it.names()).any(|name| kept_volumes(&task.spec.task).any(|it| it == name))
 }
 
 fn is_replaced(state: &State, task: &Task) -> bool {

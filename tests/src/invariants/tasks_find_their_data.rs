@@ -13,6 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Disks(BTreeMap<String, BTreeSet<NodeId>>);
 
 impl Disks {
+    /// Adds a copy that was restored or moved to a node.
+    pub fn add(&mut self, volume: &str, node: NodeId) {
+        self.0.entry(volume.to_owned()).or_default().insert(node);
+    }
+
     /// Checks a container that starts, and adds its volumes to its node.
     pub fn start(&mut self, task: &Task, node: NodeId) -> Kept {
         let is_single = task.spec.mode == ServiceMode::Replicated { replicas: 1 };

@@ -77,6 +77,8 @@ pub enum Happening {
     FollowImages,
     /// Users change the image catalog, and the leader replicates and collects it.
     MaintainCatalog,
+    /// The leader takes a step of each snapshot, restore and move.
+    DriveBackups,
     /// The registry answers a leader.
     RegistryAnswers { member: MemberNo, term: u64, request: Box<image_watch::Request> },
 

@@ -15,6 +15,7 @@
 //! | [`network`], [`wire`] | links, partitions, and connections that deliver in order or break |
 //! | `loads`, `figures`, [`images`] | what services have to do, what their tags stand for, and that they follow it |
 //! | `catalog` | pushes, replication and garbage collection of the cluster's own images |
+//! | `backups`, `backup_requests` | releases, snapshots, restores and moves of a stack with volumes |
 //! | [`clients`] | who connects to services that may be idle |
 //! | [`schedules`], `clocks` | when jobs run, and what managers' machines take the time for |
 //! | [`hosts`], [`containers`], [`kernels`] | machines, daemons, ledgers, containers, what kernels hold of networks |
@@ -27,6 +28,8 @@
 //! What must hold is in [`invariants`](crate::invariants), a file for each promise.
 
 mod automation;
+mod backup_requests;
+mod backups;
 mod catalog;
 pub mod clients;
 mod clocks;

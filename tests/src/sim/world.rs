@@ -252,6 +252,7 @@ impl World {
 
     /// Notes the states that tasks and nodes come to.
     pub(super) fn note_changes(&mut self, before: &State, events: &[Event]) {
+        self.note_operations(before);
         for event in events {
             match (event.object, event.kind) {
                 (ObjectId::Task(id), EventKind::Put) => self.note_task(before, id),
@@ -335,6 +336,7 @@ impl World {
             Happening::ClientComes => self.client_comes(),
             Happening::ClientActs { client } => self.client_acts(client),
             Happening::FollowImages => self.follow_images(),
+            Happening::DriveBackups => self.drive_backups(),
             Happening::MaintainCatalog => self.maintain_catalog(),
             Happening::RegistryAnswers { member, term, request } => {
                 self.registry_answers(member, term, &request);

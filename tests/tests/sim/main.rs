@@ -1,5 +1,6 @@
 //! Deterministic simulation of whole clusters: scripted scenarios and seeded random runs.
 
+mod backups;
 mod cron;
 mod data;
 mod drains;
