@@ -12,6 +12,7 @@ mod nodes;
 mod offsite;
 mod project_files;
 mod shop;
+mod stacks;
 
 use crate::routes::shoal;
 use anyhow::{Context, Result, ensure};

@@ -65,6 +65,6 @@ fn restore_during_a_partition(app: &App<'_>, lost: &str, other: &str) -> Result<
     app.await_note(other, "second")
 }
 
-fn is_running(pid: i32) -> bool {
+pub(super) fn is_running(pid: i32) -> bool {
     Path::new(&format!("/proc/{pid}")).exists()
 }

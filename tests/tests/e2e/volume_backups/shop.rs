@@ -1,4 +1,4 @@
-//! The application in `deploy/shop` loses its database's node, retires the next one, and then loses all.
+//! The application in `deploy/shop` is restored and cloned, and loses or retires its nodes.
 
 use super::{
     bucket::{Bucket, SECRET, WRITER, seaweedfs},
@@ -12,7 +12,11 @@ use crate::{
     shop::{fixture::Shop, forget_neighbors, join},
 };
 use anyhow::{Context, Result, ensure};
-use std::path::Path;
+use std::{
+    path::Path,
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+};
 use tests::cluster::{SOON, TestCluster};
 
 const DATABASE: &str = "shop_pgdata";
@@ -39,6 +43,54 @@ fn the_shop_outlives_its_servers() -> Result<()> {
     shoal(&cluster, "stack rm shop")?;
     drop(bucket);
     cluster.finish()
+}
+
+#[test]
+fn the_shop_is_snapshotted_under_writes_restored_and_cloned() -> Result<()> {
+    let cluster = TestCluster::standalone_with(1, 1, &[])?;
+    cluster.init("m1")?;
+    shoal(&cluster, "swarm update --dispatcher-heartbeat 5s")?;
+    let mut shop = Shop::prepare(&cluster)?;
+    shop.deploy()?;
+    shop.check_and_add("deploy")?;
+    join(&cluster, "w1")?;
+    shop.shoal(&["volume", "move", DATABASE, "w1"])?;
+    shop.check_and_add("move")?;
+
+    let is_done = AtomicBool::new(false);
+    let written = thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            let mut numbers = (0..).take_while(|_| !is_done.load(Ordering::Relaxed));
+            numbers.try_fold(2, |count, it: u32| {
+                shop.request("PUT", &format!("/products/p{it}"), "picture").map(|_| count + 1)
+            })
+        });
+        let taken = cluster
+            .wait_until("the writes have begun", SOON, || Ok(complete_rows(&cluster, "shop")? > 5))
+            .and_then(|()| shop.shoal(&["stack", "snapshot", "shop"]));
+        is_done.store(true, Ordering::Relaxed);
+        taken.and(writer.join().expect("the writer does not panic"))
+    })?;
+    shop.shoal(&["stack", "restore", "shop"])?;
+    let restored = complete_rows(&cluster, "shop")?;
+    ensure!((6..written).contains(&restored), "{restored} of {written} rows were restored");
+
+    shop.edit("compose.yaml", "8000:8080", "8001:8080")?;
+    shop.shoal(&["stack", "deploy", "staging"])?;
+    shop.shoal(&["stack", "restore", "--from", "shop", "staging"])?;
+    ensure!(complete_rows(&cluster, "staging")? == restored);
+    shoal(&cluster, "stack rm shop staging")?;
+    cluster.finish()
+}
+
+/// Returns the number of a stack's products. Each must have its upload.
+fn complete_rows(cluster: &TestCluster, stack: &str) -> Result<usize> {
+    let rows =
+        cluster.shoal(&["exec", &format!("{stack}_db"), "psql", "-Atc", "select name from products"])?;
+    let uploads = cluster.shoal(&["exec", &format!("{stack}_web"), "ls", "/uploads"])?;
+    let missing = Vec::from_iter(rows.lines().filter(|row| uploads.lines().all(|it| it != *row)));
+    ensure!(missing.is_empty(), "{stack} has no upload for {missing:?}");
+    Ok(rows.lines().count())
 }
 
 fn lose_the_databases_node(shop: &mut Shop<'_>) -> Result<()> {
