@@ -29,7 +29,7 @@ use tonic::Status;
 
 const SIZES_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shorter than the RPC's deadline in the access table.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(240);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
 impl InventoryService {
     pub(super) async fn list_volumes(

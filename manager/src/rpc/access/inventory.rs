@@ -3,8 +3,8 @@
 use super::rule::{Rule, ServedBy, Who, read, rule};
 use std::time::Duration;
 
-/// Deleting a volume with many files takes minutes.
-const REMOVAL_TIME_MAX: Duration = Duration::from_secs(300);
+/// Deleting a million files can take many minutes.
+const REMOVAL_TIME_MAX: Duration = Duration::from_secs(61 * 60);
 
 pub(super) const RULES: &[Rule] = &[
     read("/shoal.v1.Inventory/GetCaller", Who::Viewer, ServedBy::Leader).by_stack(),
