@@ -40,6 +40,7 @@ def test_snapshots_are_scheduled_taken_and_restored_also_on_another_node(cluster
     tab.dialog.get_by_role("button", name="Schedule").click()
     expect(tab.dialog.get_by_role("alert")).to_contain_text("`m` means minutes")
     tab.dialog.get_by_label("Policy").fill("@yearly,keep=400d,copies=1")
+    expect(tab.dialog.locator(".command code")).to_contain_text("'@yearly,keep=400d,copies=1' trial_data")
     tab.dialog.get_by_role("button", name="Schedule").click()
     expect(tab.dialog).to_contain_text("backup key")
     tab.dialog.get_by_role("button", name="Close").click()
@@ -57,7 +58,6 @@ def test_snapshots_are_scheduled_taken_and_restored_also_on_another_node(cluster
     tab.act("Undo restore", "shoal stack restore --undo trial")
     wait_until("the second note is back", lambda: note(cluster) == "second")
 
-    cleanup.callback(wait_until, "w1 is ready", lambda: cluster.inspect("node", "w1", ".Status.State") == "ready")
     cleanup.callback(cluster.up)
     cluster.kill("w1")
     tab.button("Restore on another node").click()
@@ -67,3 +67,5 @@ def test_snapshots_are_scheduled_taken_and_restored_also_on_another_node(cluster
     wait_until("the service runs elsewhere", lambda: note(cluster) == "second")
     expect(tab.row("trial_data")).not_to_contain_text("w1")
     expect(tab.button("Restore on another node")).to_have_count(0)
+    cluster.up()
+    wait_until("w1 gives up its copy", lambda: ".diverged-" in cluster.shoal("volume", "ls", "--cluster"))

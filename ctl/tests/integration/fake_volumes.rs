@@ -28,6 +28,14 @@ impl VolumeBackups for Daemon {
         Ok(Response::new(StartVolumeOperationResponse { operation, warnings: Vec::new() }))
     }
 
+    async fn start_stack_operation(
+        &self,
+        _: Request<StartStackOperationRequest>,
+    ) -> RpcResult<StartVolumeOperationResponse> {
+        let operation = Some(self.called("start_stack_operation")?.volumes.operation.clone());
+        Ok(Response::new(StartVolumeOperationResponse { operation, warnings: Vec::new() }))
+    }
+
     async fn get_volume_operation(&self, _: Request<VolumeOperationRequest>) -> RpcResult<VolumeOperation> {
         let mut script = self.script();
         if let Some(next) = script.volumes.polls.pop_front() {

@@ -50,6 +50,11 @@ on("input", "#replicas", (input) => {
   code.textContent = code.textContent.replace(/[^=]*$/, input.value);
 });
 
+on("input", "#policy", (input) => {
+  const word = `'${input.value.trim().replaceAll("'", "'\\''")}'`;
+  dialog.querySelector(".command code").textContent = `shoal volume update --backup ${word} ${input.dataset.volume}`;
+});
+
 // Only the text that was previewed can be deployed.
 on("input", "#deploy", (form) => {
   htmx.trigger(form, "htmx:abort");

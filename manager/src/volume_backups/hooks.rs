@@ -49,8 +49,12 @@ impl Driver<'_> {
     /// Returns the hooks of the volumes. Equal commands in the same task run once.
     pub(super) fn hooks(&self) -> Vec<Hook> {
         let state = self.state();
-        let key = |hook: &Hook| {
-            (hook.policy.before.clone(), hook.policy.after.clone(), self.task(&state, hook).ok().flatten())
+        // While tasks are stopped, it is unknown which commands run in the same one.
+        let is_same = |one: &Hook, other: &Hook| {
+            let [task, other_task] = [one, other].map(|hook| self.task(&state, hook).ok().flatten());
+            task.is_some()
+                && (task, &one.policy.before, &one.policy.after)
+                    == (other_task, &other.policy.before, &other.policy.after)
         };
         let (restarts, mut hooks) = (!self.operation.services.is_empty(), Vec::<Hook>::new());
         for volume in &self.operation.volumes {
@@ -60,9 +64,11 @@ impl Driver<'_> {
             let policy = backups::policy_of(&state, &volume.name, node).cloned().unwrap_or_default();
             let hook =
                 Hook { volume: volume.name.clone(), node, policy: BackupPolicy { mode, ..policy }, restarts };
-            let is_empty = hook.policy.before.is_empty() && hook.policy.after.is_empty();
-            if !is_empty && hooks.iter().all(|other| key(other) != key(&hook)) {
-                hooks.push(hook);
+            match hooks.iter_mut().find(|other| is_same(other, &hook)) {
+                _ if hook.policy.before.is_empty() && hook.policy.after.is_empty() => {}
+                Some(other) if hook.is_live() => *other = hook,
+                Some(_) => {}
+                None => hooks.push(hook),
             }
         }
         hooks

@@ -117,13 +117,19 @@ impl Driver<'_> {
                     failures.iter().map(|it| format!("used another copy: {it}")).collect();
                 return self.leader.commit(&|state| Ok(with_notes(state, self.operation.id, &notes))).await;
             };
-            failures.push(self.failure("restore the snapshot of", set, location, &status));
+            // The users of a clone may not know the source's name.
+            let place = describe(&self.state(), location);
+            failures.push(format!(
+                "cannot restore the snapshot of volume {} {place}: {}",
+                volume.name,
+                status.message()
+            ));
             if status.code() == Code::DataLoss {
                 let damage = Some(status.message().to_owned());
                 self.record(set, location, &|set| set.record_check(location, damage.clone())).await?;
             }
         }
-        Err(unreadable(&set.name, &volume.snapshot, &failures))
+        Err(unreadable(&volume.name, &volume.snapshot, &failures))
     }
 
     async fn stage_from(
@@ -133,7 +139,7 @@ impl Driver<'_> {
         from: Location,
     ) -> Result<(), Status> {
         let (target, snapshot) = (self.operation.target, volume.snapshot.clone());
-        self.show(format!("restoring {} from its snapshot {}", set.name, describe(&self.state(), from)));
+        self.show(format!("restoring {} from its snapshot {}", volume.name, describe(&self.state(), from)));
         let mut repository = self.leader.repository(set, from)?;
         if from == Location::Bucket && !is_manager(&self.state(), target) {
             let path = relay_path(self.operation.id, volume);

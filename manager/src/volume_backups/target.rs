@@ -40,6 +40,10 @@ impl Driver<'_> {
         let names =
             Vec::from_iter(operation.volumes.iter().map(|volume| operation.target_name(volume).to_owned()));
         let mut probed = self.leader.steps.probe(operation.target, names.clone()).await?;
+        // A host directory is copied before it is overwritten.
+        let overwritten =
+            probed.volumes.iter().filter(|(name, _)| backups::overwrites(&self.state(), operation, name));
+        let bytes = bytes + overwritten.map(|(_, volume)| volume.size_bytes).sum::<u64>();
         // A capture is only a cache, and on ext4 as large as its volume.
         if operation.phase == Phase::Queued
             && operation.source == operation.target

@@ -4,9 +4,7 @@
 
 use super::{Broken, Kept, Step, named};
 use manager_core::state::{
-    Change, State,
-    derived::volume_binding::kept_volumes,
-    records::backups::{Operation, OperationId},
+    Change, State, derived::volume_binding::kept_volumes, records::backups::OperationId,
 };
 use proto::model::{NodeId, Task};
 use std::collections::BTreeMap;
@@ -55,10 +53,9 @@ impl Copies {
                     switched += 1;
                 }
             }
-            let inherits_hold = |it: &Operation| it.stack.as_ref().is_some_and(|it| it.inherits_hold);
             if (1..operation.volumes.len()).contains(&switched)
                 && operation.stack.is_some()
-                && !step.after.backups().active().any(inherits_hold)
+                && !step.after.backups().active().any(|it| it.supersedes(operation.id) && it.rolls_forward())
             {
                 return Err(Broken::new(
                     PROMISE,

@@ -109,7 +109,8 @@ impl World {
             let (name, target) = (&volume.name, operation.part_of(volume).target);
             if self.promises.copies.has(name, target, operation.id) {
                 kept.extend(
-                    operation.is_in_place().then(|| (target, backups::replaced_name(operation, volume))),
+                    (operation.part_of(volume).source == target)
+                        .then(|| (target, backups::replaced_name(operation, volume))),
                 );
             } else if self.may_rename(round.member, name, target) {
                 self.note(format_args!("volume {name} is committed on {}", target.short(6)));

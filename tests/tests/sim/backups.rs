@@ -109,9 +109,9 @@ fn history(seed: u64, outcomes: &mut Outcomes) -> Result<usize, Failure> {
 fn lose_the_database(world: &mut World) -> Result<(), Failure> {
     insist(world, on_stack::Kind::Snapshot(on_stack::Snapshot {}))?;
     world.wait_for("the snapshot has finished", SOON, |world| runs(world) && is_idle(world))?;
-    let task = world.running(id(world, "shop_db").unwrap()).remove(0);
+    let task = world.running(id(world, "shop_db").expect("the stack runs")).remove(0);
     world.power_off(world.host_of(&task));
-    world.demand(Request::RemoveNode(task.node.unwrap()))?;
+    world.demand(Request::RemoveNode(task.node.expect("a running task has a node")))?;
     insist(world, restore_stack())?;
     world.wait_for("the stack runs without that node", SOON, |world| {
         runs(world) && world.running(task.service)[0].node != task.node
@@ -131,7 +131,7 @@ fn insist(world: &mut World, kind: on_stack::Kind) -> Result<(), Failure> {
 }
 
 fn id(world: &World, service: &str) -> Option<ServiceId> {
-    world.state().service_named(&service.parse().unwrap()).map(|it| it.id)
+    world.state().service_named(&service.parse().ok()?).map(|it| it.id)
 }
 
 fn runs(world: &World) -> bool {

@@ -12,6 +12,7 @@ use crate::{
     output::{listing, releases, stack_snapshots},
 };
 use docker_core::feature_level::STACK_SNAPSHOTS;
+use futures::FutureExt;
 use proto::wire::{
     GetStackRequest, ListVolumeBackupsRequest, Release, StartStackOperationRequest,
     StartVolumeOperationResponse,
@@ -30,15 +31,17 @@ pub async fn snapshot(session: &Session, args: SnapshotArgs) -> Result<(), CliEr
 /// Takes the snapshot of `stack deploy --snapshot`. Returns its ID, which is empty if the stack has no data yet.
 pub async fn before_deployment(session: &Session, stack: &str) -> Result<String, CliError> {
     let mut operations = connect(session).await?;
-    let started = match start(&operations.client, stack, Kind::Snapshot(Snapshot {})).await {
-        Err(status) if status.code() == Code::NotFound => {
-            session.printer.note(&format!("Stack {stack} has no volume to take a snapshot of"));
-            return Ok(String::new());
-        }
-        started => started.map_err(rejection)?,
+    let id = match start(&operations.client, stack, Kind::Snapshot(Snapshot {})).await {
+        Err(status) if status.code() == Code::NotFound => String::new(),
+        started => operations.finish(started.map_err(rejection)?).await?.snapshot,
     };
-    let id = operations.finish(started).await?.snapshot;
-    session.printer.note(&format!("Took snapshot {id} of stack {stack}"));
+    if operations.interrupts.recv().now_or_never().is_some() {
+        return Err(CliError::Canceled("the deployment was canceled before it changed anything".to_owned()));
+    }
+    session.printer.note(&match id.as_str() {
+        "" => format!("Stack {stack} has no volume to take a snapshot of"),
+        id => format!("Took snapshot {id} of stack {stack}"),
+    });
     Ok(id)
 }
 

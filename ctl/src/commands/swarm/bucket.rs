@@ -230,3 +230,25 @@ async fn wait_for_services(session: &Session, client: &Client, ids: Vec<String>)
     }
     project_delivery::verify(session, &running).await
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::wire::{VolumeBackupStatus, VolumeSnapshot};
+
+    #[test]
+    fn only_snapshots_without_a_holder_stay_behind_in_a_former_bucket() {
+        let volume = |name: &str, holders: Vec<String>| VolumeBackupStatus {
+            name: name.into(),
+            snapshots: vec![VolumeSnapshot { holders, is_in_bucket: true, ..Default::default() }],
+            ..Default::default()
+        };
+        let mut listed = ListVolumeBackupsResponse {
+            volumes: vec![volume("db", vec!["w1".into()])],
+            ..Default::default()
+        };
+        assert_eq!(left_behind(&listed), None);
+        listed.volumes.push(volume("uploads", Vec::new()));
+        assert!(left_behind(&listed).unwrap().starts_with("some snapshots of uploads are only in"));
+    }
+}

@@ -89,7 +89,7 @@ impl Action {
     pub fn button(&self) -> Markup {
         let entry = self.kind.entry();
         html! {
-            button.button type="button" id={ (entry.slug) "-" (self.target) "-" (self.to.unwrap_or(0)) @if self.kind != Kind::Schedule { (self.value) } }
+            button.button.primary[self.kind == Kind::RestoreVolume] type="button" id={ (entry.slug) "-" (self.target) "-" (self.to.unwrap_or(0)) @if self.kind != Kind::Schedule { (self.value) } }
                 hx-get=(self.url()) hx-target="#dialog" aria-haspopup="dialog" { (entry.label) }
         }
     }
@@ -120,7 +120,7 @@ impl Action {
                     label.field {
                         "Policy"
                         input #policy type="text" name="policy" value=(self.value) required autofocus autocomplete="off"
-                            spellcheck="false" aria-describedby="policy-help";
+                            spellcheck="false" aria-describedby="policy-help" data-volume=(ui::format::shell_word(&self.target));
                     }
                     p.detail #policy-help {
                         "For example " code { "@hourly" } ", " code { "0 3 * * *,keep=90d" } ", or " code { "off" } "."

@@ -55,7 +55,10 @@ fn volume_row(cx: &Context, volume: &VolumeBackupStatus, may_change: bool) -> Ro
         Action::new(Kind::Schedule, &volume.name).with_value(policy.as_deref().unwrap_or("@daily"));
     let cells = [
         ui::text(&volume.name),
-        ui::link(&Page::Node(volume.node_id.clone()), &volume.hostname),
+        html! {
+            (ui::link(&Page::Node(volume.node_id.clone()), &volume.hostname))
+            @if volume.is_unreachable { " " (Tone::Bad.badge("Down")) }
+        },
         ui::service_links(&volume.services),
         ui::text(volume.size_bytes.map(format::bytes).unwrap_or_default()),
         policy.map_or_else(|| html! { span.muted { "None" } }, |it| ui::code(&it)),

@@ -170,6 +170,12 @@ pub enum BackupError {
     #[error("stack {0} has no restore to undo: none of its volumes has a `.replaced-TIME` copy on its node")]
     NoStackUndo(String),
     #[error(
+        "the last restore of stack {0} took over from an incomplete one, so the data that it replaced is from two instants: restore a snapshot instead"
+    )]
+    MixedUndo(String),
+    #[error("none of the stack's data can be in a snapshot: {0}")]
+    AllLeftOut(String),
+    #[error(
         "stacks {from} and {stack} both mount volume {volume}, so a clone would change {from}: give {stack} its own"
     )]
     SharedVolume { volume: String, from: String, stack: String },

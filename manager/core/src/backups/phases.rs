@@ -102,7 +102,24 @@ pub fn advance(
         return Err(BackupError::JobRunning(job.spec.name.clone()));
     }
     let has_leftovers = operation.kind.touches_volumes();
-    Ok(transaction(vec![put(Operation { phase, phase_since: now, has_leftovers, ..operation.clone() })]))
+    let mut changes = vec![put(Operation { phase, phase_since: now, has_leftovers, ..operation.clone() })];
+    if phase == Phase::Switching {
+        changes.extend(end_superseded(state, operation, now));
+    }
+    Ok(transaction(changes))
+}
+
+/// Ends the restore that one takes over from. A copy that the new one replaces is not retired, which could rename the new data.
+fn end_superseded(state: &State, operation: &Operation, now: Timestamp) -> Vec<BackupChange> {
+    let Some(stuck) = state.backups().active().find(|it| operation.supersedes(it.id)) else {
+        return Vec::new();
+    };
+    let is_replaced = |old: &Retirement| {
+        operation.volumes.iter().any(|it| it.name == old.name && operation.part_of(it).target == old.node)
+    };
+    let mut changes = end(stuck, Some("another restore of the stack took over".to_owned()), Vec::new(), now);
+    changes.retain(|change| !matches!(change, BackupChange::PutRetirement(old) if is_replaced(old)));
+    changes
 }
 
 /// Finishes an operation, unless it has finished. A restore or move succeeds only by its [switch](super::switch()).

@@ -5,7 +5,6 @@ use super::{
     holds::RENAME_TIMEOUT,
     maintainable,
     mounts::{mounters, service_names},
-    phases::end,
     policy::placement_warning,
     policy_of, relocation,
     repositories::describe_location,
@@ -103,12 +102,15 @@ fn preempts(operation: &Operation, other: &Operation) -> bool {
             || operation.kind == OperationKind::Restore { new_name: None } && other.kind.touches_volumes())
 }
 
-/// Returns whether a stack's restore replaces an earlier one that cannot complete its switch.
-fn supersedes(state: &State, operation: &Operation, other: &Operation, now: Timestamp) -> bool {
+/// Returns whether a stack's restore may replace all that an earlier one is switching, which cannot complete.
+fn may_supersede(state: &State, operation: &Operation, other: &Operation, now: Timestamp) -> bool {
     let stack = |it: &Operation| it.stack.as_ref().map(|scope| scope.name.clone());
     operation.kind.switches()
         && other.rolls_forward()
         && stack(operation) == stack(other)
+        && other
+            .names()
+            .all(|name| operation.volumes.iter().any(|it| it.name == name && it.from_volume.is_none()))
         && (now.since(other.phase_since) >= RENAME_TIMEOUT
             || other.parts().iter().any(|part| !is_ready(state, part.target)))
 }
@@ -143,10 +145,10 @@ impl<'a> Planner<'a> {
         overwritten_directory(state, &operation).map_or(Ok(()), |directory| check_admin(user, directory))?;
         let mut displaced = Vec::new();
         for other in state.backups().active() {
-            if supersedes(state, &operation, other, now) {
-                let error = Some("another restore of the stack superseded it".to_owned());
-                displaced.extend(transaction(end(other, error, Vec::new(), now)).changes);
-                operation.stack.get_or_insert_default().inherits_hold = true;
+            if may_supersede(state, &operation, other, now) {
+                // The plan is stale if the other one has finished meanwhile.
+                self.changes.push(BackupChange::PutOperation(Box::new(other.clone())));
+                operation.stack.get_or_insert_default().supersedes = Some(other.id);
             } else if preempts(&operation, other) {
                 displaced.extend(cancel(state, other.id, now)?.changes);
             } else if !other.is_scheduled && other.conflicts_with(&operation) {

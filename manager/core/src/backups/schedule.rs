@@ -27,7 +27,7 @@ use std::time::Duration;
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The time between two runs of maintenance that succeed but leave work.
 const REPAIR_DELAY: Duration = Duration::from_secs(2);
-/// How long a volume waits for the others of its stack to become idle, before it is taken without them.
+/// How long a volume waits until the others of its stack can start too, before it is taken without them.
 const STACK_WAIT: Duration = Duration::from_secs(120);
 /// How many expired snapshots a repository collects before maintenance runs early.
 const EXPIRED_MAX: usize = 48;
@@ -79,17 +79,21 @@ pub fn next_due(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> Due {
         let mut together = Vec::new();
         let start = match work {
             Work::Snapshot(copy, policy) => {
+                let start_of = |copies: &mut dyn Iterator<Item = &VolumeRecord>| {
+                    let starts = copies.map(|it| {
+                        if is_idle(&it.name) { snapshot_start(state, &it.owner, it.node) } else { NEVER }
+                    });
+                    starts.fold(due_at, Timestamp::max)
+                };
+                let alone = start_of(&mut captured_with(state, copy, policy.mode).into_iter());
                 together = same_schedule(state, copy, policy, &all, now);
-                let mut earliest = due_at;
-                if !together.iter().all(|(it, _)| is_idle(&it.name)) {
-                    together.clear();
-                    earliest = due_at + STACK_WAIT;
-                }
-                let nodes = together.iter().map(|(it, _)| it.node).chain([copy.node]);
-                if captured_with(state, copy, policy.mode).iter().all(|it| is_idle(&it.name)) {
-                    nodes.map(|node| snapshot_start(state, &copy.owner, node)).fold(earliest, Timestamp::max)
-                } else {
-                    NEVER
+                match start_of(&mut together.iter().map(|(it, _)| *it)) {
+                    _ if together.is_empty() => alone,
+                    joint if joint <= now => joint,
+                    joint => {
+                        together.clear();
+                        joint.min(alone.max(due_at + STACK_WAIT))
+                    }
                 }
             }
             Work::Maintenance(set) if is_idle(&set.name) && backups.active().all(|it| !it.clones(set.id)) => {

@@ -115,6 +115,12 @@ pub fn switch(
     let Switched { mut changes, records, notes } = switched;
     let error = (!lost.is_empty()).then(|| BackupError::RemovedInSwitch(lost.join(", ")).to_string());
     changes.push(finished(operation, error, notes, now));
+    // Its plan has the bindings from before this switch.
+    for successor in state.backups().active().filter(|it| it.supersedes(id)) {
+        let error =
+            "the earlier restore of the stack has ended meanwhile: check the data, and retry if needed";
+        changes.push(finished(successor, Some(error.to_owned()), Vec::new(), now));
+    }
     Ok(Transaction { expect, changes: vec![Change::ChangeBackups(changes), Change::ChangeVolumes(records)] })
 }
 

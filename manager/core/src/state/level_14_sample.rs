@@ -77,8 +77,11 @@ fn add_backups(harness: &mut TestHarness) {
     undo.volumes[0].from_volume = Some("replaced".into());
     undo.volumes[0].from_set = Some(set.id);
     undo.volumes[0].part = Some(Part { source: copy.node, target: copy.node, mode: Some(BackupMode::Stop) });
-    undo.stack =
-        Some(StackScope { name: "shop".into(), inherits_hold: true, discarded_on: [copy.node].into() });
+    undo.stack = Some(StackScope {
+        name: "shop".into(),
+        supersedes: Some(Id::from_bits(14_000_004)),
+        discarded_on: [copy.node].into(),
+    });
     harness.change(Change::ChangeBackups(vec![
         BackupChange::PutSet(Box::new(set)),
         BackupChange::PutOperation(Box::new(undo)),

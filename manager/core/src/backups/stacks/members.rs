@@ -6,13 +6,16 @@ use crate::{
         policy::is_copyable,
         policy_of,
     },
-    queries::backups::{copy_of, set_of},
+    queries::{
+        backups::{copy_of, set_of},
+        host_directories::is_volume,
+    },
     state::{
         State,
         invariants::holds::Mounter,
         records::{
             backups::BackupSet,
-            volumes::{Owner, Status, VolumeRecord},
+            volumes::{Contents, Owner, Status, VolumeRecord},
         },
     },
 };
@@ -72,19 +75,26 @@ pub(in crate::backups) fn members<'a>(state: &'a State, stack: &str) -> Vec<Memb
     members
 }
 
-/// Returns the volumes that a stack writes to, and that have another owner.
-pub(super) fn foreign_volumes<'a>(state: &'a State, stack: &str) -> BTreeSet<&'a str> {
-    let owner = Owner::Stack(stack.to_owned());
-    let foreign = state.volumes().filter(|it| it.owner != owner && it.status == Status::Used);
-    let written = foreign.filter(|copy| {
+/// Returns a warning for each volume that a stack writes to, and that is not one of its members.
+pub(super) fn omissions(state: &State, stack: &str, members: &[Member<'_>]) -> BTreeSet<String> {
+    let mut warnings = BTreeSet::new();
+    for copy in state.volumes().filter(|it| it.status == Status::Used && is_volume(state, it)) {
         let mut slots = mounters(state, &copy.name, copy.node);
         slots.retain(|it| stack_of(&it.spec.labels) == Some(stack));
-        keeps_data(&slots, &copy.name) && is_copyable(state, copy)
-    });
-    written.map(|copy| copy.name.as_str()).collect()
+        if !keeps_data(&slots, &copy.name) || members.iter().any(|it| it.copy == Some(copy)) {
+            continue;
+        }
+        let cause = match &copy.owner {
+            _ if copy.contents == Contents::External => "it is not stored on a node's disk".to_owned(),
+            Owner::Stack(owner) if owner == stack => format!("node {} needs an upgrade", copy.hostname),
+            _ => format!("it does not belong to stack {stack} alone"),
+        };
+        warnings.insert(format!("volume {} is left out, because {cause}", copy.name));
+    }
+    warnings
 }
 
-pub(super) fn specs<'a>(state: &'a State, stack: &str) -> impl Iterator<Item = &'a ServiceSpec> {
+fn specs<'a>(state: &'a State, stack: &str) -> impl Iterator<Item = &'a ServiceSpec> {
     let services = state.services().filter(|it| !it.removing).map(|it| &*it.spec);
     services.filter(move |spec| stack_of(&spec.labels) == Some(stack))
 }

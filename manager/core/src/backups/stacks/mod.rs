@@ -163,13 +163,12 @@ impl<'a> Planner<'a> {
                 copies.push((copy, mode));
             }
         }
-        for name in members::foreign_volumes(state, stack) {
-            self.warnings.push(format!(
-                "volume {name} is left out, because it does not belong to stack {stack} alone"
-            ));
-        }
+        self.warnings.extend(members::omissions(state, stack, &members));
         if copies.is_empty() {
-            return Err(BackupError::NoStackVolumes(stack.to_owned()));
+            return Err(match self.warnings.is_empty() {
+                true => BackupError::NoStackVolumes(stack.to_owned()),
+                false => BackupError::AllLeftOut(self.warnings.join("; ")),
+            });
         }
         Ok(self.stack_snapshot(stack, &copies))
     }

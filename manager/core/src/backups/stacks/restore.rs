@@ -5,7 +5,7 @@ use super::{
     choice::choose,
     clone::Pairing,
     is_deployed,
-    members::{Member, members},
+    members::{Member, members, omissions},
     scope,
 };
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
         restore::{divergence_warning, last_replaced, undone},
         select::is_ready,
         sources,
-        switch::replaced_prefix,
+        switch::{replaced_name, replaced_prefix},
     },
     queries::backups::is_per_node,
     state::{
@@ -89,6 +89,7 @@ impl<'a> Planner<'a> {
         if (targets.is_empty() || stack != from) && !is_deployed(state, stack) {
             return Err(BackupError::NoStack(stack.to_owned()));
         }
+        self.warnings.extend(omissions(state, stack, &targets));
         let is_data = |it: &Member<'_>| !it.copy.is_some_and(|copy| needs_request(state, copy));
         sources.retain(|it| !it.is_off && is_data(it));
         targets.retain(|it| {
@@ -136,6 +137,13 @@ impl<'a> Planner<'a> {
         }
         let last = copies.iter().filter_map(|(.., replaced)| Some(replaced.as_ref()?.0)).max();
         let last = last.ok_or_else(|| BackupError::NoStackUndo(stack.to_owned()))?;
+        let took_over = |it: &Operation| {
+            it.stack.as_ref().is_some_and(|it| it.name == stack && it.supersedes.is_some())
+                && replaced_name(it, &it.volumes[0]).ends_with(last)
+        };
+        if state.backups().operations.values().any(|it| took_over(it)) {
+            return Err(BackupError::MixedUndo(stack.to_owned()));
+        }
         let (mut volumes, mut notes) = (Vec::new(), Vec::new());
         for (member, copy, replaced) in copies {
             match replaced.filter(|(time, _)| *time == last) {

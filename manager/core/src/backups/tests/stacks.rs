@@ -206,17 +206,27 @@ fn a_switch_waits_for_its_nodes_until_one_is_removed_or_another_restore_takes_ov
                 && cancel(state, started, now).is_err()
         );
         assert!(!cluster.is_running("shop_web"));
+        let mut successor = None;
         match outcome {
             "returns" => {
+                successor = Some(cluster.start_stack("shop", restore(|_| {})));
                 cluster.harness.offline.clear();
                 cluster.harness.edit_node(id(1), |node| node.status.state = NodeState::Ready);
             }
             "removed" => cluster.harness.remove_node(id(1)),
             _ => {
-                let second = cluster.start_stack("shop", restore(|_| {}));
+                let failed = cluster.start_stack("shop", restore(|_| {}));
+                cluster.finish(failed, Some("disk full"));
                 cluster.harness.run_for(MINUTE);
-                assert!(cluster.operation(started).is_finished() && !cluster.is_running("shop_web"));
-                cluster.complete(second);
+                assert!(!cluster.operation(started).is_finished() && !cluster.is_running("shop_web"));
+                let second = cluster.start_stack("shop", restore(|_| {}));
+                cluster.begin_switch(second);
+                let (operation, now) = (cluster.operation(second), cluster.harness.now);
+                let kept = [(id(2), replaced_name(&operation, &operation.volumes[1]))];
+                cluster.harness.apply(&switch(&cluster.harness.state, second, &kept, now).unwrap());
+                cluster.harness.run_for(MINUTE);
+                let undo = cluster.plan(None, "shop", restore(|it| it.undo = true));
+                assert_eq!(undo.unwrap_err(), BackupError::MixedUndo("shop".into()));
             }
         }
         if outcome != "superseded" {
@@ -225,6 +235,7 @@ fn a_switch_waits_for_its_nodes_until_one_is_removed_or_another_restore_takes_ov
                 .apply(&switch(&cluster.harness.state, started, &[], cluster.harness.now).unwrap());
             cluster.harness.run_for(MINUTE);
         }
+        assert!(successor.is_none_or(|it| cluster.operation(it).error.is_some()));
         assert_eq!(cluster.operation(started).error.is_none(), outcome == "returns");
         assert_eq!(
             ["shop_db", "shop_web"].map(|it| cluster.is_running(it)),
@@ -275,4 +286,30 @@ fn a_node_that_is_down_does_not_keep_the_leftovers_of_the_others() {
         cluster.harness.apply(&record_discarded(&cluster.harness.state, started, id(node)));
         assert_eq!(Vec::from_iter(nodes_with_leftovers(&cluster.operation(started))), left);
     }
+}
+
+#[test]
+fn a_busy_volume_delays_the_others_only_briefly() {
+    let mut cluster = shop();
+    cluster.set_policy("", "@hourly");
+    let first = cluster.start_due().unwrap();
+    cluster.store(first);
+    cluster.start(Kind::Verify(request::Verify {})).unwrap();
+    let due = policy_of(&cluster.harness.state, DATA, id(1)).unwrap().next(cluster.harness.now).unwrap();
+    cluster.harness.now = due + MINUTE;
+    assert_eq!(cluster.due_snapshots(), []);
+    cluster.harness.now = due + 2 * MINUTE;
+    assert_eq!(cluster.due_snapshots()[0].1, [UPLOADS]);
+}
+
+#[test]
+fn a_snapshot_names_the_data_that_it_leaves_out_and_fails_if_that_is_all() {
+    let mut cluster = shop();
+    cluster.harness.deploy(stack("report").service(service("report_job").volume(DATA)), false).unwrap();
+    cluster.harness.settle();
+    let rejected = cluster.plan(None, "report", StackKind::Snapshot(StackSnapshot {})).unwrap_err();
+    assert!(
+        rejected.kind() == ErrorKind::Precondition && rejected.to_string().contains("shop_data is left out"),
+        "{rejected}"
+    );
 }

@@ -21,7 +21,6 @@ impl VolumeBackups {
 
 pub(crate) fn is_holding(operation: &Operation) -> bool {
     matches!(operation.phase, Phase::Stopping | Phase::Switching)
-        || !operation.is_finished() && operation.stack.as_ref().is_some_and(|it| it.inherits_hold)
 }
 
 /// Returns the volumes that an operation holds in those phases, each with its source and target.

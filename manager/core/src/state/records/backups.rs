@@ -232,8 +232,8 @@ pub struct Operation {
 pub struct StackScope {
     /// The stack's name.
     pub name: String,
-    /// Whether it superseded an incomplete switch, and therefore holds its volumes from the start.
-    pub inherits_hold: bool,
+    /// The restore whose switch is stuck. That keeps its hold until this one begins to switch, and ends this one if it completes.
+    pub supersedes: Option<OperationId>,
     /// The nodes whose leftovers have been discarded.
     pub discarded_on: BTreeSet<NodeId>,
 }
@@ -543,9 +543,16 @@ impl Operation {
                 && writer.volumes.iter().filter_map(|it| it.set).any(|set| reader.clones(set))
         };
         self.id != other.id
+            && !self.supersedes(other.id)
+            && !other.supersedes(self.id)
             && (self.names().any(|name| other.names().any(|it| contains(it, name) || contains(name, it)))
                 || blocks(self, other)
                 || blocks(other, self))
+    }
+
+    /// Returns whether it takes over from a restore whose switch is stuck.
+    pub fn supersedes(&self, other: OperationId) -> bool {
+        self.stack.as_ref().is_some_and(|it| it.supersedes == Some(other))
     }
 
     /// Returns whether it has yet to read a set for another stack. That set may get snapshots meanwhile, but is not pruned.

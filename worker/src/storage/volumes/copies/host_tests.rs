@@ -53,7 +53,7 @@ impl Fixture {
         self.stage(name, 1);
         let labels = self.nodes[0].probe(name).unwrap().unwrap().labels.into_iter().collect();
         assert!(!self.nodes[1].commit("op", name, Some("kept"), false, labels, &|| Ok(())).unwrap());
-        assert!(!self.nodes[0].retire(name, "kept", false, &|| Ok(())).unwrap());
+        assert!(!self.nodes[0].retire(name, "kept", &|| Ok(())).unwrap());
     }
 
     fn restore(&self, name: &str) -> Option<bool> {
