@@ -10,7 +10,7 @@ use crate::{
 use futures::future::BoxFuture;
 use manager_core::{
     backups::{
-        check_part,
+        CheckPart,
         cluster_copy::{self, Schedule, writable_target},
         recovery, transaction,
     },
@@ -25,7 +25,7 @@ use manager_core::{
 };
 use proto::{
     aligned_timer::nap,
-    model::{BackupTarget, Timestamp},
+    model::{BackupTarget, Timestamp, cluster::STORAGE_LEVEL},
     wire::{
         self, ResticRepository, ResticSnapshot,
         repository_step::{Check, Forget, Init, Kind, List},
@@ -103,6 +103,11 @@ impl Bucket {
             ));
         }
         match &target {
+            Some(target) if target.verify_limit_bytes.is_some() && !state.has_level(STORAGE_LEVEL) => {
+                return Err(Status::failed_precondition(
+                    "--verify-limit needs feature level 14: upgrade all managers, and finalize the upgrade",
+                ));
+            }
             Some(target) => self.test(store, target).await?,
             None if state.backups().target.is_none() => {
                 return Err(Status::failed_precondition("the cluster has no bucket to remove"));
@@ -234,7 +239,7 @@ impl Bucket {
         copies.push(snapshot);
         let snapshots = cluster_copy::expired(copies, kept);
         if !snapshots.is_empty() && pruned_at.is_none_or(|last| now.since(last) >= PRUNE_INTERVAL) {
-            let (part, parts) = check_part(now);
+            let CheckPart { part, parts, .. } = CheckPart::weekly(now);
             self.client.run(&repository, Kind::Check(Check { part, parts })).await?;
             self.client.run(&repository, Kind::Forget(Forget { snapshots })).await?;
             *pruned_at = Some(now);

@@ -19,7 +19,7 @@ use tracing::warn;
 impl Driver<'_> {
     /// Checks each repository. Maintenance then restores the missing copies, and prunes the repositories that passed.
     pub(super) async fn maintain(&self) -> Result<(), Status> {
-        self.leader.checked_parts().retain(|(set, _), _| self.state().backups().set(*set).is_some());
+        self.leader.checked_days().retain(|(set, _), _| self.state().backups().set(*set).is_some());
         for volume in &self.operation.volumes {
             let intact = self.check_all(volume).await?;
             if self.operation.kind == OperationKind::Maintenance {
@@ -116,13 +116,14 @@ impl Driver<'_> {
     ) -> Result<(), Status> {
         self.show(format!("verifying {} {}", set.name, describe(&self.state(), location)));
         let (repository, now) = (self.leader.repository(set, location)?, Clock::wall());
-        let (today, parts) = backups::check_part(now);
+        let backups::CheckPart { day: today, part, parts } =
+            backups::CheckPart::of(&self.state(), location, now);
         // Maintenance may run many times a day, and providers bill each download.
-        let has_read = self.leader.checked_parts().get(&(set.id, location)) == Some(&today);
+        let has_read = self.leader.checked_days().get(&(set.id, location)) == Some(&today);
         let check = if reads_all {
             Check { part: 1, parts: 1 }
         } else {
-            Check { part: if has_read { 0 } else { today }, parts }
+            Check { part: if has_read { 0 } else { part }, parts }
         };
         let mut listed = self.act(repository.clone(), Action::List(List {})).await;
         if listed.as_ref().is_ok_and(|snapshots| !snapshots.is_empty()) {
@@ -148,7 +149,7 @@ impl Driver<'_> {
         };
         self.record(set, location, &update).await?;
         let listed = listed?;
-        self.leader.checked_parts().insert((set.id, location), today);
+        self.leader.checked_days().insert((set.id, location), today);
         let has_vanished =
             |id: &String| !expired.contains(id) && listed.iter().all(|snapshot| snapshot.id != *id);
         match held_in(set, location).into_iter().find(has_vanished) {

@@ -65,14 +65,14 @@ pub struct VolumeBackups {
     pub(crate) volumes: VolumeRefresh,
     progress: Arc<Mutex<BTreeMap<OperationId, Progress>>>,
     reads: Arc<Semaphore>,
-    /// The part of each repository that maintenance read last. It changes daily.
-    checked_parts: Arc<Mutex<BTreeMap<(SetId, Location), u32>>>,
+    /// The day on which maintenance last read a part of each repository.
+    checked_days: Arc<Mutex<BTreeMap<(SetId, Location), u64>>>,
 }
 
 impl VolumeBackups {
     pub(crate) fn new(volumes: VolumeRefresh, steps: Steps, clock: Clock) -> Self {
         let (store, reads) = (volumes.store.clone(), Arc::new(Semaphore::new(READS_MAX)));
-        Self { store, clock, steps, volumes, progress: Arc::default(), reads, checked_parts: Arc::default() }
+        Self { store, clock, steps, volumes, progress: Arc::default(), reads, checked_days: Arc::default() }
     }
 
     /// Adds the progress of an operation that this leader drives.
@@ -91,8 +91,8 @@ impl VolumeBackups {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn checked_parts(&self) -> MutexGuard<'_, BTreeMap<(SetId, Location), u32>> {
-        self.checked_parts.lock().unwrap_or_else(PoisonError::into_inner)
+    fn checked_days(&self) -> MutexGuard<'_, BTreeMap<(SetId, Location), u64>> {
+        self.checked_days.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Commits an idempotent decision, which is made again until its outcome is known.

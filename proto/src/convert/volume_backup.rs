@@ -84,8 +84,8 @@ impl TryFrom<wire::BackupPolicy> for BackupPolicy {
 
 impl From<&BackupTarget> for wire::BackupTarget {
     fn from(target: &BackupTarget) -> Self {
-        let BackupTarget { url, access_key, secret_key, region, ca_pem } = target.clone();
-        Self { url, access_key, secret_key, region, ca_pem }
+        let BackupTarget { url, access_key, secret_key, region, ca_pem, verify_limit_bytes } = target.clone();
+        Self { url, access_key, secret_key, region, ca_pem, verify_limit_bytes }
     }
 }
 
@@ -93,9 +93,15 @@ impl TryFrom<wire::BackupTarget> for BackupTarget {
     type Error = BackupTargetError;
 
     fn try_from(target: wire::BackupTarget) -> Result<Self, BackupTargetError> {
-        let wire::BackupTarget { url, access_key, secret_key, region, ca_pem } = target;
-        let target =
-            Self { url: url.trim_end_matches('/').to_owned(), access_key, secret_key, region, ca_pem };
+        let wire::BackupTarget { url, access_key, secret_key, region, ca_pem, verify_limit_bytes } = target;
+        let target = Self {
+            url: url.trim_end_matches('/').to_owned(),
+            access_key,
+            secret_key,
+            region,
+            ca_pem,
+            verify_limit_bytes,
+        };
         target.validate()?;
         Ok(target)
     }

@@ -36,9 +36,11 @@ pub const RESTORE_STACK: &str = "--stack";
 pub const RESTORE_ANY_NODE: &str = "--any-node";
 /// The commands and the option that take, list or restore the snapshots of a stack.
 pub const STACK_SNAPSHOTS: &str = "a stack's snapshot";
+/// The option that limits the daily downloads from the bucket.
+pub const VERIFY_LIMIT: &str = "--verify-limit";
 
 /// The options that need level 14.
-const LEVEL_14: [&str; 4] = [RESTORE_ANY_NODE, RESTORE_STACK, RESTORE_UNDO, STACK_SNAPSHOTS];
+const LEVEL_14: [&str; 5] = [RESTORE_ANY_NODE, RESTORE_STACK, RESTORE_UNDO, STACK_SNAPSHOTS, VERIFY_LIMIT];
 
 /// The options that need level 13.
 const LEVEL_13: [&str; 13] = [

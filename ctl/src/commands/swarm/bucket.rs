@@ -12,6 +12,7 @@ use crate::{
     output::{progress::Goal, times, volume_operations::snapshot_with_age},
     terminal,
 };
+use docker_core::feature_level::VERIFY_LIMIT;
 use proto::{
     model::{Problems, cluster::VOLUMES_LEVEL},
     wire::{
@@ -36,12 +37,17 @@ const HELD: &str =
 /// Runs `swarm backup target`.
 pub(super) async fn target(session: &Session, command: TargetCommand) -> Result<(), CliError> {
     let target = match command {
-        TargetCommand::Set(args) => Some(read_target(args.url, args.bucket)?),
+        TargetCommand::Set(args) => Some(BackupTarget {
+            verify_limit_bytes: args.verify_limit,
+            ..read_target(args.url, args.bucket)?
+        }),
         TargetCommand::Rm => None,
         TargetCommand::Show => return show(session).await,
     };
     let client = session.client().await?;
     let before = status(&client).await?.ok_or(BackupFault::BucketUnsupported)?;
+    let limit = target.as_ref().and_then(|target| target.verify_limit_bytes);
+    cluster_support::require(&client, limit.map(|_| VERIFY_LIMIT).as_slice()).await?;
     let url = target.as_ref().map(|target| target.url.clone());
     let all = ListVolumeBackupsRequest { all_snapshots: true, ..Default::default() };
     let all = client.volume_backups().list_volume_backups(all).await.map_err(CliError::cluster)?.into_inner();
@@ -98,7 +104,14 @@ pub(super) fn read_target(url: String, args: BucketArgs) -> Result<BackupTarget,
         None => String::new(),
     };
     let secret_key = terminal::read_hidden().map_err(CliError::Stdin)?.trim().to_owned();
-    Ok(BackupTarget { url, access_key, secret_key, region: args.region.unwrap_or_default(), ca_pem })
+    Ok(BackupTarget {
+        url,
+        access_key,
+        secret_key,
+        region: args.region.unwrap_or_default(),
+        ca_pem,
+        verify_limit_bytes: None,
+    })
 }
 
 /// Returns the state of the backups, or `None` if the cluster is too old to have a bucket.

@@ -17,6 +17,7 @@
 //! | `concurrency` | how many operations run at once |
 //! | `repositories` | choosing holders and sources, and recording their contents |
 //! | `copies` | which snapshots lack a copy |
+//! | `verification` | how much data the daily check reads |
 //! | `damage` | replacing damaged repositories |
 //! | `data_loss` | detecting that a volume has lost its data |
 //! | `retention` | which snapshots expire |
@@ -51,6 +52,7 @@ mod status;
 mod switch;
 #[cfg(test)]
 mod tests;
+mod verification;
 
 pub use concurrency::has_capacity;
 pub use copies::{MissingCopy, missing_copies, only_copies};
@@ -69,13 +71,14 @@ pub use policy::{declare_policies, moves_with_node, policy_of, set_policy};
 pub use repositories::{destinations, maintainable, sources, update_set};
 pub use retention::{expire_with, expired};
 pub use runners::runners;
-pub use schedule::{Due, check_part, next_due};
+pub use schedule::{Due, next_due};
 pub use select::{find_operation, find_snapshot, outdated_sets};
 pub use stacks::{restored_volumes, start_for_stack};
 pub use status::{describe, list, target_names};
 pub use switch::{
     bound_directory, due_retirements, overwrites, record_removed, record_renamed, replaced_name, switch,
 };
+pub use verification::CheckPart;
 
 use crate::state::{Change, Transaction, records::backups::BackupChange};
 

@@ -296,8 +296,7 @@ pub(super) mod tests {
             url: "s3:https://s3.example.com/backups".into(),
             access_key: "id".into(),
             secret_key: "secret".into(),
-            region: String::new(),
-            ca_pem: String::new(),
+            ..BackupTarget::default()
         }
     }
 

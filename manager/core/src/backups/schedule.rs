@@ -31,8 +31,6 @@ const REPAIR_DELAY: Duration = Duration::from_secs(2);
 const STACK_WAIT: Duration = Duration::from_secs(120);
 /// How many expired snapshots a repository collects before maintenance runs early.
 const EXPIRED_MAX: usize = 48;
-/// Daily maintenance reads all data in this many days.
-const CHECK_PARTS: u32 = 7;
 
 /// What the schedule needs next.
 #[derive(Debug, Clone, PartialEq)]
@@ -212,10 +210,4 @@ fn maintenance_due(state: &State, set: &BackupSet, now: Timestamp) -> Option<Tim
     };
     let last = set.maintained_at.unwrap_or(set.created_at);
     Some(if last > now + DAY { now } else { last + interval })
-}
-
-/// Returns the part of the data, from 1, that today's maintenance reads, and the number of parts.
-pub fn check_part(now: Timestamp) -> (u32, u32) {
-    let day = now.since(Timestamp::default()).as_secs() / DAY.as_secs();
-    (1 + (day % u64::from(CHECK_PARTS)) as u32, CHECK_PARTS)
 }

@@ -16,7 +16,7 @@ use crate::{
     testing::{TestHarness, service, stack},
     updater::new_service,
 };
-use proto::model::{BackupMode, DesiredState, Id, SlotKey};
+use proto::model::{BackupMode, BackupTarget, DesiredState, Id, SlotKey};
 
 const STORAGE: [(&str, Storage); 2] = [("bound", Storage::HostDirectory), ("/moved", Storage::Moved)];
 
@@ -73,6 +73,8 @@ fn add_backups(harness: &mut TestHarness) {
         is_due_alone: true,
         ..BackupSet::new(Id::from_bits(14_000_003), &copy, at)
     };
+    let target =
+        harness.state.backups().target.clone().map(|it| BackupTarget { verify_limit_bytes: Some(14), ..it });
     let mut undo = Operation::clone(harness.state.backups().operations.values().next().unwrap());
     undo.volumes[0].from_volume = Some("replaced".into());
     undo.volumes[0].from_set = Some(set.id);
@@ -83,6 +85,7 @@ fn add_backups(harness: &mut TestHarness) {
         discarded_on: [copy.node].into(),
     });
     harness.change(Change::ChangeBackups(vec![
+        BackupChange::SetTarget { target, at },
         BackupChange::PutSet(Box::new(set)),
         BackupChange::PutOperation(Box::new(undo)),
     ]));
@@ -136,6 +139,7 @@ pub(super) fn assert_present(state: &State) {
     assert!(
         state.stacks().any(|it| state.latest_release(it.id).is_some_and(|it| it.origin.snapshot == "before"))
     );
+    assert_eq!(state.backups().target.as_ref().unwrap().verify_limit_bytes, Some(14));
     assert!(state.backups().default_policy.as_ref().unwrap().covers_all_storage);
     assert!(
         state.stacks().any(|stack| state.latest_release(stack.id).is_some_and(|it| it.has_broken_routes()))

@@ -152,3 +152,32 @@ fn the_replacement_of_a_damaged_repository_backs_off_and_reports_what_was_lost()
     let started = cluster.start_due().unwrap();
     assert_eq!(cluster.operation(started).kind.name(), "snapshot");
 }
+
+#[test]
+fn the_daily_check_reads_all_of_a_bucket_in_turn_and_stays_within_its_limit() {
+    const SIZE: u64 = 1 << 30;
+    let mut cluster = Cluster::with(db());
+    cluster.set_bucket();
+    let started = cluster.start(Kind::Snapshot(Default::default())).unwrap();
+    cluster.store_as(started, &Snapshot { size_bytes: SIZE, ..Snapshot::default() });
+    for (limit, days, parts) in [
+        (None, 7, 7),
+        (Some(SIZE), 7, 7),
+        (Some(SIZE / 20), 32, 32),
+        (Some(SIZE / 1000), 1024, 256),
+        (Some(0), 7, 0),
+    ] {
+        let target = Some(proto::model::BackupTarget { verify_limit_bytes: limit, ..target() });
+        cluster
+            .harness
+            .apply(&transaction(vec![BackupChange::SetTarget { target, at: cluster.harness.now }]));
+        let on = |location, day| {
+            CheckPart::of(&cluster.harness.state, location, cluster.harness.now + 24 * 60 * MINUTE * day)
+        };
+        let mut read =
+            Vec::from_iter((0..days).map(|day| on(Location::Bucket, day).part).filter(|&part| part > 0));
+        read.sort_unstable();
+        assert_eq!(read, Vec::from_iter(1..=parts), "{limit:?}");
+        assert_eq!(on(Location::Node(id(2)), 0).parts, 7);
+    }
+}
