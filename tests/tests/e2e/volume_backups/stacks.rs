@@ -76,7 +76,12 @@ fn write_notes(cluster: &TestCluster, note: &str) -> Result<()> {
 
 fn expect_notes(cluster: &TestCluster, note: &str) -> Result<()> {
     for service in SERVICES {
-        let found = sh(cluster, &format!("app_{service}"), "cat note")?;
+        let mut found = String::new();
+        // A node whose session went through a lost manager reconnects first.
+        cluster.wait_until(&format!("{service} is reachable"), SOON, || {
+            found = sh(cluster, &format!("app_{service}"), "cat note")?;
+            Ok(true)
+        })?;
         ensure!(found == note, "{service} has the note {found}, not {note}");
     }
     Ok(())
