@@ -92,8 +92,9 @@ pub fn only_copies(state: &State, node: NodeId, now: Timestamp) -> Vec<wire::Nod
                     .all(|&other| other == location || set.is_damaged(other) || is_void(other))
         };
         let count = retained(state, set, now).into_iter().filter(|it| depends(it, &|_| false)).count();
+        // One failure is expected when a holder is removed during a copy, and its retry follows within a minute.
         let is_copying = !state.backups().is_standby
-            && set.maintenance_error.is_none()
+            && (set.maintenance_error.is_none() || set.maintenance_failures == 1)
             && missing_copies(state, set, now).iter().any(|copy| depends(copy.snapshot, &is_leaving));
         if count > 0 || is_copying {
             found.push(wire::NodeSnapshots { volume: set.name.clone(), count: count as u32, is_copying });

@@ -173,6 +173,10 @@ pub enum BackupError {
         "the last restore of stack {0} took over from an incomplete one, so the data that it replaced is from two instants: restore a snapshot instead"
     )]
     MixedUndo(String),
+    #[error(
+        "volume {volume} has no snapshot left from the time of snapshot {id}: choose a later one, or restore the other volumes with `shoal volume restore`"
+    )]
+    InstantLost { volume: String, id: String },
     #[error("none of the stack's data can be in a snapshot: {0}")]
     AllLeftOut(String),
     #[error(

@@ -161,6 +161,12 @@ fn replace_all_servers(cluster: &TestCluster, oldest: &str) -> Result<()> {
     write_notes(cluster, "newest")?;
     for (node, other) in [("m2", "m1"), ("m3", "m1"), ("m1", "m2")] {
         cluster.shoal_on(other, &["node", "drain", "--move-volumes", node])?;
+        let copies = cluster
+            .shoal_on(other, &["volume", "snapshot", "ls", "--format", "{{.ID}} {{.Volume}} {{.Copies}}"])?;
+        let elsewhere = copies.lines().filter(|it| {
+            it.starts_with(oldest) && it.split([' ', ',']).skip(2).any(|it| !["", node].contains(&it))
+        });
+        ensure!(elsewhere.count() == SERVICES.len(), "the drain left a snapshot only on {node}:\n{copies}");
         cluster.shoal_on(other, &["node", "demote", node])?;
         cluster.wait_until(&format!("{node} is a worker"), SOON, || {
             let nodes =
@@ -179,6 +185,6 @@ fn replace_all_servers(cluster: &TestCluster, oldest: &str) -> Result<()> {
     }
     await_output(cluster, "stack snapshots -q app", &[oldest])?;
     expect_notes(cluster, "newest")?;
-    shoal(cluster, &format!("stack restore --snapshot {oldest} app"))?;
-    expect_notes(cluster, "oldest")
+    let output = printed(cluster, &format!("stack restore --snapshot {oldest} app"))?;
+    expect_notes(cluster, "oldest").context(output)
 }

@@ -14,7 +14,7 @@ const SEPARATE_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// The snapshots to restore.
 pub(super) struct Choice<'a> {
-    /// A set without an entry has no snapshot from that time.
+    /// A set without an entry was created later.
     pub snapshots: Vec<(&'a BackupSet, &'a Snapshot)>,
     pub warnings: Vec<String>,
 }
@@ -31,7 +31,13 @@ pub(super) fn choose<'a>(
         let latest = options.at.map_or(reference.created_at + SEPARATE_MAX, Timestamp);
         let candidates = set.snapshots.iter().filter(|it| it.created_at <= latest);
         let closest = candidates.min_by_key(|it| it.created_at.0.abs_diff(reference.created_at.0));
-        let Some(snapshot) = set.snapshot(&reference.id).or(closest) else { continue };
+        let snapshot = match set.snapshot(&reference.id).or(closest) {
+            Some(snapshot) => snapshot,
+            None if set.created_at > reference.created_at => continue,
+            None => {
+                return Err(BackupError::InstantLost { volume: set.name.clone(), id: reference.id.clone() });
+            }
+        };
         if snapshot.id != reference.id {
             let order = if snapshot.created_at < reference.created_at { "before" } else { "after" };
             warnings.push(format!(

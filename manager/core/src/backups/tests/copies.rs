@@ -181,3 +181,18 @@ fn the_daily_check_reads_all_of_a_bucket_in_turn_and_stays_within_its_limit() {
         assert_eq!(on(Location::Node(id(2)), 0).parts, 7);
     }
 }
+
+#[test]
+fn a_drain_waits_for_one_retry_of_a_failed_copy() {
+    let mut cluster = Cluster::with(db());
+    cluster.set_policy(DATA, "@yearly,copies=1");
+    cluster.take_snapshot();
+    let holder = cluster.holders()[0];
+    cluster.harness.edit_node(holder, |node| node.spec.availability = Availability::Drain);
+    for (failures, waits) in [(1, true), (2, false)] {
+        cluster.edit_set(|set| {
+            (set.maintenance_error, set.maintenance_failures) = (Some("lost".into()), failures)
+        });
+        assert_eq!(only_copies(&cluster.harness.state, holder, cluster.harness.now)[0].is_copying, waits);
+    }
+}

@@ -313,3 +313,12 @@ fn a_snapshot_names_the_data_that_it_leaves_out_and_fails_if_that_is_all() {
         "{rejected}"
     );
 }
+
+#[test]
+fn a_restore_is_rejected_if_one_volume_has_lost_its_snapshots() {
+    let mut cluster = shop();
+    let taken = cluster.snapshot_stack();
+    cluster.edit_set(|set| set.snapshots.clear());
+    let rejected = cluster.plan(None, "shop", restore(|_| {})).unwrap_err();
+    assert_eq!(rejected, BackupError::InstantLost { volume: DATA.into(), id: taken });
+}
