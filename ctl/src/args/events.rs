@@ -15,7 +15,7 @@ pub struct EventsArgs {
     /// Output format: 'json' or a Go template
     #[arg(long)]
     pub format: Option<String>,
-    /// Show events since this time: an RFC 3339 or Unix timestamp, or a relative duration such as 42m
+    /// Show events since this time: a local time, an RFC 3339 or Unix timestamp, or a relative duration such as 42m
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
     /// Stop streaming at this time (same formats as --since)

@@ -32,7 +32,7 @@ pub struct RouteLogsArgs {
     /// Show only these comma-separated status codes or classes, such as 404 or 5xx
     #[arg(long = "status", value_name = "STATUS", value_delimiter = ',')]
     pub statuses: Vec<String>,
-    /// Show requests since this time: an RFC 3339 or Unix timestamp, or a relative duration such as 42m
+    /// Show requests since this time: a local time, an RFC 3339 or Unix timestamp, or a relative duration such as 42m
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
     /// Show requests before this time (same formats as --since)

@@ -289,7 +289,7 @@ pub struct CaArgs {
 /// Options of `swarm audit`.
 #[derive(Debug, Args)]
 pub struct AuditArgs {
-    /// Show entries since this time: a timestamp, or a relative duration such as 2h
+    /// Show entries since this time: a local time, a timestamp, or a relative duration such as 2h
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
     /// Output format: 'table', 'table TEMPLATE', 'json' or a Go template

@@ -8,7 +8,7 @@ pub struct LogsArgs {
     /// Keep streaming new log output
     #[arg(short, long)]
     pub follow: bool,
-    /// Show logs since this time: an RFC 3339 or Unix timestamp, or a relative duration such as 42m
+    /// Show logs since this time: a local time, an RFC 3339 or Unix timestamp, or a relative duration such as 42m
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
     /// Show logs before this time (same formats as --since)
@@ -66,7 +66,7 @@ pub struct StatsArgs {
     /// With --since, show the routes of this host
     #[arg(long, value_name = "HOST", requires = "since", conflicts_with_all = ["targets"])]
     pub route: Option<String>,
-    /// Show the load history of nodes and services since this time: a timestamp, or a relative duration up to 7d
+    /// Show the load history of nodes and services since this time: a local time, a timestamp, or a relative duration up to 7d
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
     /// Containers, services, slots (SERVICE.SLOT) or tasks; with --since, services [default: all running containers]

@@ -124,7 +124,8 @@ impl Filters {
     pub fn until_ms(&self, now_ms: i64) -> Result<Option<i64>, FilterError> {
         match self.values("until") {
             [] => Ok(None),
-            [value] => times::read_time_or_age(value, now_ms)
+            // Local time, as in dockerd.
+            [value] => times::read_in_zone(value, now_ms, &jiff::tz::TimeZone::system())
                 .map(Some)
                 .ok_or_else(|| invalid("until", value, "a timestamp, a date, or a duration such as 24h")),
             [_, second, ..] => Err(invalid("until", second, "only one value")),
@@ -199,7 +200,7 @@ mod tests {
         assert!(rejected.starts_with("invalid filter 'dangling=x'"), "{rejected}");
         let until = |value| filters(&[("until", value)]).until_ms(10_000_000).ok().flatten();
         assert_eq!(
-            ["1h30m", "500ms", "7", "1970-01-02", "soon"].map(until),
+            ["1h30m", "500ms", "7", "1970-01-02T00:00:00Z", "soon"].map(until),
             [Some(4_600_000), Some(9_999_500), Some(7000), Some(86_400_000), None]
         );
     }

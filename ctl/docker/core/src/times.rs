@@ -34,7 +34,12 @@ pub fn read_ms(text: &str) -> Option<i64> {
 
 /// Reads a time in one of the forms of [`read_ms`], a date and time in UTC, or a duration before `now_ms` such as `1h30m`.
 pub fn read_time_or_age(text: &str, now_ms: i64) -> Option<i64> {
-    let date = || Some(TimeZone::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok()?.as_millisecond());
+    read_in_zone(text, now_ms, &TimeZone::UTC)
+}
+
+/// Like [`read_time_or_age`], but a time without an offset is in `zone`.
+pub(crate) fn read_in_zone(text: &str, now_ms: i64, zone: &TimeZone) -> Option<i64> {
+    let date = || Some(zone.to_timestamp(text.parse::<DateTime>().ok()?).ok()?.as_millisecond());
     let age = || now_ms.checked_sub(i64::try_from(text.parse::<SignedDuration>().ok()?.as_millis()).ok()?);
     read_ms(text).or_else(date).or_else(age)
 }
@@ -118,5 +123,11 @@ mod tests {
         assert_eq!(read_ms("2023-11-14T22:13:20Z"), Some(1_700_000_000_000));
         assert_eq!(read_ms("yesterday"), None);
         assert_eq!(rfc3339_nanos(1_700_000_000_120_000_000), "2023-11-14T22:13:20.120000000Z");
+    }
+
+    #[test]
+    fn only_a_time_without_an_offset_depends_on_the_zone() {
+        let read = |text| read_in_zone(text, 0, &TimeZone::fixed(jiff::tz::offset(1)));
+        assert_eq!(["1970-01-02", "1970-01-02T00:00:00Z"].map(read), [Some(82_800_000), Some(86_400_000)]);
     }
 }

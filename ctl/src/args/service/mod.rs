@@ -257,7 +257,7 @@ pub struct LogsArgs {
     /// Print log lines unformatted, without name prefixes
     #[arg(long)]
     pub raw: bool,
-    /// Show logs since this time: an RFC 3339 or Unix timestamp, or a relative duration such as 42m
+    /// Show logs since this time: a local time, an RFC 3339 or Unix timestamp, or a relative duration such as 42m
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
     /// Number of most recent lines to show per task, or 'all'
