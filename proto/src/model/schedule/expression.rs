@@ -1,6 +1,7 @@
 //! Cron expressions, as robfig/cron reads them too: `@every 1h30m`, and a time zone before the rest.
 
 use super::zone::{Clock, ZoneName};
+use crate::duration;
 use croner::{
     Cron, CronDateTime,
     parser::{CronParser, FixedTimeRule, Seconds, Year},
@@ -90,7 +91,9 @@ fn parse(text: &str) -> Result<Times, String> {
     match times.strip_prefix("@every ") {
         Some(span) => match span.parse::<SignedDuration>().map(|span| span.as_secs()) {
             Ok(seconds @ 1..) => Ok(Times::Every(seconds)),
-            Ok(_) | Err(_) => Err(format!("`{span}` is not a duration of at least 1s")),
+            Ok(_) | Err(_) => {
+                Err(format!("`{span}` is not a duration of at least 1s, in the units s, m, h, d and w"))
+            }
         },
         None => dated(times).map(|cron| Times::Dated(Box::new(cron))),
     }
@@ -145,11 +148,20 @@ fn wrong_with(parser: &CronParser, text: &str) -> String {
     }
 }
 
+/// Rewrites an interval with days or weeks in hours. Managers up to release 0.3 parse the stored expression, and would never
+/// run one with those units.
+fn interval_in_hours(text: &str) -> Option<String> {
+    let (zone, span) = text.split_once("@every ").filter(|(_, span)| span.contains(['d', 'w']))?;
+    let hours = duration::go_text(duration::parse_ms(span).ok()?).replace("h0m0s", "h");
+    Some(format!("{zone}@every {hours}"))
+}
+
 impl FromStr for CronExpression {
     type Err = CronExpressionError;
 
     fn from_str(text: &str) -> Result<Self, CronExpressionError> {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        let text = interval_in_hours(&text).unwrap_or(text);
         match parse(&text) {
             _ if text.is_empty() => Err(CronExpressionError::Missing),
             Err(why) => Err(CronExpressionError::Malformed { text, why }),

@@ -38,10 +38,24 @@ fn expressions_mean_what_cron_makes_of_them() {
         ("@midnight", "2026-01-02T00:00:00Z"),
         ("@weekly", "2026-01-04T00:00:00Z"),
         ("@every 1h30m", "2026-01-01T13:30:00Z"),
+        ("@every 1d", "2026-01-02T00:00:00Z"),
         ("@every 90s", "2026-01-01T12:34:30Z"),
     ] {
         let next = schedule(expression, "UTC").next(at("2026-01-01T12:34:10.5Z")).unwrap();
         assert_eq!(words(next), expected, "{expression}");
+    }
+}
+
+#[test]
+fn days_and_weeks_are_stored_as_hours_for_older_managers() {
+    for (text, stored) in [
+        ("@every 1d", "@every 24h"),
+        ("@every 1d10m", "@every 24h10m0s"),
+        ("TZ=Europe/Madrid @every 1w1.5d", "TZ=Europe/Madrid @every 204h"),
+        ("@every 90m", "@every 90m"),
+        ("@every 90seconds", "@every 90seconds"),
+    ] {
+        assert_eq!(text.parse::<CronExpression>().unwrap().to_string(), stored);
     }
 }
 
@@ -52,6 +66,7 @@ fn what_is_no_expression_or_zone_is_refused_with_what_would_be_right() {
         "* * *",
         "61 * * * *",
         "@every 0s",
+        "@every 0d",
         "@every -5m",
         "@every day",
         "@reboot",
