@@ -22,7 +22,7 @@ fn text<T: Serialize>(objects: &[T], format: Option<&str>) -> Result<String, Cli
     for object in objects {
         text += &match &template {
             None => serde_json::to_string(object)?,
-            Some(template) => template::execute(template, &json::template_value(object)?)?,
+            Some(template) => template::render(template, object)?,
         };
         text.push('\n');
     }

@@ -1,7 +1,7 @@
 //! Events, a line each.
 
 use super::{
-    json, quote,
+    quote,
     template::{self, FormatError, Parsed, Target},
 };
 use crate::error::CliError;
@@ -34,7 +34,7 @@ impl Style {
         Ok(match self {
             Style::Text => text(&event, at_ms),
             Style::Json => serde_json::to_string(&event)?,
-            Style::Template(template) => template::execute(template, &json::template_value(&event)?)?,
+            Style::Template(template) => template::render(template, &event)?,
         })
     }
 }

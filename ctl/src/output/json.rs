@@ -18,7 +18,8 @@ pub fn template_value<T: Serialize>(object: &T) -> Result<Value, serde_json::Err
     Ok(from_json(serde_json::to_value(object)?))
 }
 
-fn from_json(value: serde_json::Value) -> Value {
+/// Converts JSON to a template value.
+pub(super) fn from_json(value: serde_json::Value) -> Value {
     use serde_json::Value as Json;
     match value {
         Json::Null => Value::Nil,

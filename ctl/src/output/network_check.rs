@@ -14,7 +14,7 @@ pub struct Checked {
     node_id: String,
     node: String,
     /// Why it did not answer.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "docker_core::omit::empty")]
     silence: String,
     networks: Vec<CheckedNetwork>,
 }
@@ -28,7 +28,7 @@ struct CheckedNetwork {
     name: String,
     differences: Vec<String>,
     repairs: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "docker_core::omit::empty")]
     last_repair: Option<String>,
 }
 

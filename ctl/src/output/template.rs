@@ -1,7 +1,11 @@
 //! Go templates with the helper functions docker gives them.
 
 use super::json;
+use crate::error::CliError;
+use docker_core::omit;
 use gotmpl::{MissingKey, Template, TemplateError, Value};
+use serde::Serialize;
+use std::sync::Arc;
 
 /// Says why a `--format` can't be carried out.
 #[derive(Debug, thiserror::Error)]
@@ -47,7 +51,52 @@ pub fn parse(source: &str, target: Target) -> Result<Parsed, FormatError> {
     Ok(Parsed { template, source })
 }
 
-/// Carries a template out.
+/// Executes a template on an object. As in Go, it can read the empty fields that the object's JSON omits.
+pub fn render<T: Serialize>(template: &Parsed, object: &T) -> Result<String, CliError> {
+    let sparse = json::template_value(object)?;
+    match execute(template, &sparse) {
+        Err(FormatError::Field { .. }) => {}
+        result => return Ok(result?),
+    }
+    let full = json::from_json(omit::with_empty_fields(object)?);
+    let is_named = |name: &str| {
+        template.source.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == name)
+    };
+    // gotmpl accepts any field of nil, so a trial with empty maps finds the typos. It would mislead a comparison with nil.
+    if !is_named("nil") {
+        let strict = restore_fields(&sparse, &full, &|_| true, &Value::Map(Arc::default()));
+        if let Err(error @ FormatError::Field { .. }) = execute(template, &strict) {
+            return Err(error.into());
+        }
+    }
+    // `json` still omits the other empty fields.
+    Ok(execute(template, &restore_fields(&sparse, &full, &is_named, &Value::Nil))?)
+}
+
+/// Adds the wanted fields that only `full` has to `sparse`, at any depth. Those that are nil get the value `unset`.
+fn restore_fields(sparse: &Value, full: &Value, is_wanted: &dyn Fn(&str) -> bool, unset: &Value) -> Value {
+    match (sparse, full) {
+        (Value::List(sparse), Value::List(full)) => {
+            let pairs = sparse.iter().zip(full.iter());
+            Value::List(pairs.map(|(sparse, full)| restore_fields(sparse, full, is_wanted, unset)).collect())
+        }
+        (Value::Map(sparse), Value::Map(full)) => {
+            let fields = full.iter().filter_map(|(name, full)| {
+                let value = match sparse.get(name) {
+                    Some(sparse) => restore_fields(sparse, full, is_wanted, unset),
+                    None if !is_wanted(name) => return None,
+                    None if *full == Value::Nil => unset.clone(),
+                    None => full.clone(),
+                };
+                Some((name.clone(), value))
+            });
+            Value::Map(Arc::new(fields.collect()))
+        }
+        _ => sparse.clone(),
+    }
+}
+
+/// Executes a template on a value. A missing field is an error.
 pub fn execute(Parsed { template, source }: &Parsed, object: &Value) -> Result<String, FormatError> {
     template.execute_to_string(object).map_err(|error| match error {
         TemplateError::MissingKey { key } => {
@@ -102,6 +151,7 @@ fn with_functions(template: Template, target: Target) -> Template {
         .func("join", |args| {
             let items = match args.first() {
                 Some(Value::List(items)) => items.iter().map(ToString::to_string).collect(),
+                Some(Value::Nil) => Vec::new(),
                 _ => vec![text(args, 0)],
             };
             Ok(items.join(&text(args, 1)).into_value())

@@ -36,7 +36,7 @@ pub(crate) struct ClusterInfo {
     default_addr_pool: Vec<String>,
     subnet_size: u32,
     data_path_port: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     encryption: Option<Encryption>,
 }
 

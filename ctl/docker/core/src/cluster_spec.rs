@@ -30,9 +30,9 @@ pub struct Settings {
     ca_config: CaConfig,
     task_defaults: TaskDefaults,
     encryption_config: EncryptionConfig,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     edge: Option<Edge>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     data_path: Option<DataPath>,
 }
 
@@ -60,7 +60,7 @@ struct Dispatcher {
 #[serde(rename_all = "PascalCase", default)]
 struct CaConfig {
     node_cert_expiry: u64,
-    #[serde(rename = "ExternalCAs", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "ExternalCAs", skip_serializing_if = "crate::omit::empty")]
     external_cas: Option<Vec<ExternalCa>>,
     #[serde(rename = "SigningCACert", skip_serializing)]
     signing_ca_cert: String,
@@ -92,7 +92,7 @@ struct TaskDefaults {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct EncryptionConfig {
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     auto_lock_managers: Option<bool>,
 }
 

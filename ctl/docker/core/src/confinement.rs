@@ -14,36 +14,36 @@ mod read;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Confinement {
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     privileged: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     privileges: Option<Privileges>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     devices: Vec<Device>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     device_cgroup_rules: Vec<String>,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     pid_mode: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     ipc_mode: String,
-    #[serde(rename = "UTSMode", skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "UTSMode", skip_serializing_if = "crate::omit::empty")]
     uts_mode: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cgroupns_mode: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     userns_mode: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     shm_size: Option<u64>,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cgroup_parent: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     mac_address: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     runtime: String,
     /// Empty lists, if nothing is hidden.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     masked_paths: Option<[String; 0]>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     readonly_paths: Option<[String; 0]>,
 }
 
@@ -58,13 +58,13 @@ struct Device {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Privileges {
-    #[serde(rename = "SELinuxContext", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "SELinuxContext", skip_serializing_if = "crate::omit::empty")]
     selinux_context: Option<SeLinuxContext>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     seccomp: Option<SeccompMode>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     app_armor: Option<AppArmor>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     no_new_privileges: bool,
 }
 
@@ -79,7 +79,7 @@ struct SeLinuxContext {
 struct SeccompMode {
     mode: Cow<'static, str>,
     /// In base64, as docker has it.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     profile: String,
 }
 

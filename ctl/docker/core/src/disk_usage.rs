@@ -78,16 +78,16 @@ pub enum DiskUsage {
     #[serde(rename_all = "PascalCase")]
     Sums {
         /// Of the images.
-        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "crate::omit::empty")]
         image_usage: Option<Sum<ListedImage>>,
         /// Of the containers.
-        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "crate::omit::empty")]
         container_usage: Option<Sum<ListedContainer>>,
         /// Of the volumes.
-        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "crate::omit::empty")]
         volume_usage: Option<Sum<UsedVolume>>,
         /// Of the build cache.
-        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing_if = "crate::omit::empty")]
         build_cache_usage: Option<Sum<CacheRecord>>,
     },
 }
@@ -101,7 +101,7 @@ pub struct Sum<T> {
     total_size: u64,
     /// The bytes that removing the unused objects would free.
     reclaimable: u64,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     items: Vec<T>,
 }
 

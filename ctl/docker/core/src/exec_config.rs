@@ -104,7 +104,7 @@ struct Process {
     entrypoint: String,
     arguments: Vec<String>,
     privileged: bool,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     user: String,
 }
 

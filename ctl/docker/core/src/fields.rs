@@ -37,16 +37,6 @@ pub fn sorted(labels: &HashMap<String, String>) -> BTreeMap<String, String> {
     labels.iter().map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
-/// For numbers that are left out when there is nothing to say.
-pub(crate) fn is_zero(number: &u64) -> bool {
-    *number == 0
-}
-
-/// The same for counts.
-pub(crate) fn is_none(count: &u32) -> bool {
-    *count == 0
-}
-
 /// The answer to the creation of an object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]

@@ -39,7 +39,7 @@ pub struct ListedImage {
     created: i64,
     size: u64,
     shared_size: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     virtual_size: Option<u64>,
     /// Null, as docker has it for an image without labels.
     labels: Option<BTreeMap<String, String>>,

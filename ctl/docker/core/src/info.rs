@@ -160,7 +160,7 @@ struct Swarm {
     remote_managers: Option<Vec<RemoteManager>>,
     nodes: usize,
     managers: usize,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cluster: Option<ClusterInfo>,
 }
 

@@ -1,6 +1,5 @@
 //! What a container may do with its node's disks, in docker's names. Services of docker's own have no such limits.
 
-use crate::fields::is_none;
 use proto::wire::{
     self,
     io_limits::{DeviceRate, device_rate::Kind},
@@ -11,15 +10,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct IoLimits {
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     pub(crate) blkio_weight: u32,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     pub(crate) blkio_device_read_bps: Vec<Rate>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     pub(crate) blkio_device_write_bps: Vec<Rate>,
-    #[serde(rename = "BlkioDeviceReadIOps", skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "BlkioDeviceReadIOps", skip_serializing_if = "crate::omit::empty")]
     pub(crate) blkio_device_read_iops: Vec<Rate>,
-    #[serde(rename = "BlkioDeviceWriteIOps", skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "BlkioDeviceWriteIOps", skip_serializing_if = "crate::omit::empty")]
     pub(crate) blkio_device_write_iops: Vec<Rate>,
 }
 

@@ -37,6 +37,7 @@ pub mod names;
 pub mod network;
 pub mod node;
 pub mod node_spec;
+pub mod omit;
 pub mod options;
 pub mod payload;
 pub mod payload_spec;

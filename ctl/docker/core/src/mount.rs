@@ -3,7 +3,7 @@
 use crate::{fields::sorted, words};
 use proto::{model::mount_options::LOCAL_DRIVER, wire};
 use serde::{Deserialize, Serialize};
-use std::{borrow::Cow, collections::BTreeMap, ops::Not};
+use std::{borrow::Cow, collections::BTreeMap};
 
 mod read;
 
@@ -12,50 +12,50 @@ mod read;
 #[serde(rename_all = "PascalCase", default)]
 pub struct Mount {
     r#type: Cow<'static, str>,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     source: String,
     pub(crate) target: String,
-    #[serde(skip_serializing_if = "Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     read_only: bool,
     /// A hint for Docker Desktop, which has no effect on Linux.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     consistency: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     bind_options: Option<BindOptions>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     volume_options: Option<VolumeOptions>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     tmpfs_options: Option<TmpfsOptions>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct BindOptions {
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     propagation: String,
-    #[serde(skip_serializing_if = "Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     non_recursive: bool,
-    #[serde(skip_serializing_if = "Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     create_mountpoint: bool,
-    #[serde(skip_serializing_if = "Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     read_only_non_recursive: bool,
-    #[serde(skip_serializing_if = "Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     read_only_force_recursive: bool,
     /// An extension of Shoal.
-    #[serde(skip_serializing_if = "Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     anywhere: bool,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct VolumeOptions {
-    #[serde(skip_serializing_if = "Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     no_copy: bool,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     labels: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     subpath: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     driver_config: Option<DriverConfig>,
 }
 
@@ -69,12 +69,12 @@ struct DriverConfig {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct TmpfsOptions {
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     size_bytes: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     mode: Option<u32>,
     /// Each is `[FLAG]` or `[NAME, VALUE]`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     options: Vec<Vec<String>>,
 }
 

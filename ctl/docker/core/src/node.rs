@@ -24,9 +24,9 @@ pub struct InspectedNode {
     spec: Spec,
     description: Description,
     status: Status,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     manager_status: Option<ManagerStatus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     wire_guard: Option<WireGuard>,
     /// The key identifier of the root that has signed its certificate.
     #[serde(skip)]
@@ -40,10 +40,10 @@ struct Spec {
     role: &'static str,
     availability: &'static str,
     /// Not docker's.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     drain_deadline: Option<u64>,
     /// Not docker's.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     taints: Vec<String>,
 }
 
@@ -54,7 +54,7 @@ struct Description {
     platform: Platform,
     resources: Resources,
     engine: Engine,
-    #[serde(rename = "TLSInfo", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "TLSInfo", skip_serializing_if = "crate::omit::empty")]
     tls_info: Option<TlsInfo>,
 }
 
@@ -72,7 +72,7 @@ struct Resources {
     #[serde(rename = "NanoCPUs")]
     nano_cpus: u64,
     memory_bytes: u64,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     generic_resources: Vec<GenericResource>,
 }
 
@@ -80,13 +80,13 @@ struct Resources {
 #[serde(rename_all = "PascalCase")]
 struct Engine {
     engine_version: String,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     labels: BTreeMap<String, String>,
     /// Not docker's: beside the cluster's own.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     runtimes: Vec<String>,
     /// Without those that every node has.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     plugins: Vec<Plugin>,
 }
 
@@ -101,16 +101,16 @@ struct Plugin {
 #[serde(rename_all = "PascalCase")]
 struct Status {
     state: &'static str,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     message: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     addr: String,
 }
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct ManagerStatus {
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     leader: bool,
     reachability: &'static str,
     addr: String,

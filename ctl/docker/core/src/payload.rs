@@ -23,9 +23,9 @@ pub struct InspectedPayload {
 struct Spec {
     name: String,
     labels: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     data: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     templating: Option<Driver>,
 }
 

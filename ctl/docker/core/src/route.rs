@@ -1,7 +1,7 @@
 //! Routes in JSON, an extension of Docker's service spec.
 
 use crate::{
-    fields::{is_none, is_zero, sorted},
+    fields::sorted,
     times::{millis, nanos},
     words,
 };
@@ -41,44 +41,44 @@ pub fn tls_mode(mode: Mode) -> &'static str {
 pub(crate) struct Route {
     host: String,
     path: String,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     exact_path: bool,
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     port: u32,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     strip_path: bool,
     protocol: Cow<'static, str>,
-    #[serde(rename = "TLS", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "TLS", skip_serializing_if = "crate::omit::empty")]
     tls: Option<Tls>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     redirect: Option<Redirect>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     basic_auth: Option<BasicAuth>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     allow: Vec<String>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     request_headers: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     response_headers: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     sticky_cookie: String,
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     max_body_bytes: u64,
     /// In nanoseconds.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     timeout: u64,
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     rate_limit: u32,
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     max_requests: u32,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     traefik_router: String,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     no_access_log: bool,
     /// If an update omits it, as an older program does, the route keeps it and its forward auth.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     compress: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     forward_auth: Option<ForwardAuth>,
 }
 
@@ -86,7 +86,7 @@ pub(crate) struct Route {
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
 struct ForwardAuth {
     address: String,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     response_headers: Vec<String>,
 }
 
@@ -94,9 +94,9 @@ struct ForwardAuth {
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
 pub(crate) struct Tls {
     mode: Cow<'static, str>,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     secret: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     key_secret: String,
 }
 
@@ -110,9 +110,9 @@ struct Redirect {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
 struct BasicAuth {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     users: Vec<String>,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     secret: String,
 }
 

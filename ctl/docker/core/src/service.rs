@@ -1,7 +1,7 @@
 //! A service as docker's API describes it.
 
 use crate::{
-    fields::{Head, Version, is_none, is_zero, sorted},
+    fields::{Head, Version, sorted},
     route::Route,
     task_template::{Network, TaskTemplate},
     times::{self, nanos},
@@ -31,20 +31,20 @@ pub struct InspectedService {
     #[serde(flatten)]
     head: Head,
     spec: Spec,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     previous_spec: Option<Spec>,
     endpoint: Endpoint,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     update_status: Option<UpdateStatus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     job_status: Option<JobStatus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cron_status: Option<CronStatus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     autoscale_status: Option<autoscale::AutoscaleStatus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     image_watch: Option<ImageWatch>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     service_status: Option<ServiceStatus>,
 }
 
@@ -52,11 +52,11 @@ pub struct InspectedService {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct ImageWatch {
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     last_update: Option<ImageUpdate>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     rejected: Vec<String>,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     waits: String,
 }
 
@@ -84,40 +84,40 @@ struct Spec {
     labels: BTreeMap<String, String>,
     task_template: TaskTemplate,
     mode: Mode,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     update_config: Option<UpdateConfig>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     rollback_config: Option<UpdateConfig>,
     endpoint_spec: EndpointSpec,
     /// Where old clients name networks.
     #[serde(skip_serializing)]
     networks: Vec<Network>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     job: Option<JobConfig>,
     /// When a job runs by itself; not docker's.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     schedule: Option<Schedule>,
     /// A number or a share; not docker's.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     min_available: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     autoscale: Option<autoscale::Autoscale>,
     /// The time between two questions to the registry; not docker's.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     follow_image: Option<u64>,
     /// The range of versions in which newer tags are looked for; not docker's.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     follow_tags: String,
     /// How important it is, and `never` if nobody makes room for it; not docker's.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     priority: Option<i32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     preemption: Option<String>,
     /// `false` if tasks are not to be moved; not docker's.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     rebalance: Option<bool>,
     /// The HTTP routes; an extension.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     routes: Vec<Route>,
 }
 
@@ -152,11 +152,11 @@ fn one() -> u32 {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct JobConfig {
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     deadline: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     backoff_limit: Option<u32>,
-    #[serde(rename = "TTL", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "TTL", skip_serializing_if = "crate::omit::empty")]
     ttl: Option<u64>,
 }
 
@@ -168,9 +168,9 @@ struct JobStatus {
     last_execution: String,
     completed_tasks: u32,
     failures: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     ended_at: Option<String>,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     failure: String,
 }
 
@@ -178,20 +178,20 @@ struct JobStatus {
 #[serde(rename_all = "PascalCase", default)]
 struct UpdateConfig {
     parallelism: u32,
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     delay: u64,
     failure_action: Cow<'static, str>,
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     monitor: u64,
     max_failure_ratio: f32,
     order: Cow<'static, str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     progress_deadline: Option<u64>,
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     canary: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     canary_weight: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     max_error_rise: Option<u32>,
 }
 
@@ -199,9 +199,9 @@ struct UpdateConfig {
 #[serde(rename_all = "PascalCase")]
 struct Endpoint {
     spec: EndpointSpec,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     ports: Vec<Port>,
-    #[serde(rename = "VirtualIPs", skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "VirtualIPs", skip_serializing_if = "crate::omit::empty")]
     virtual_ips: Vec<VirtualIp>,
 }
 
@@ -218,7 +218,7 @@ struct VirtualIp {
 #[serde(rename_all = "PascalCase", default)]
 struct EndpointSpec {
     mode: Cow<'static, str>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     ports: Vec<Port>,
 }
 
@@ -228,17 +228,13 @@ pub(crate) struct Port {
     protocol: Cow<'static, str>,
     target_port: u32,
     /// In a spec, zero leaves the choice to the cluster.
-    #[serde(skip_serializing_if = "is_nought")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     published_port: u32,
     publish_mode: Cow<'static, str>,
-    #[serde(rename = "HostIP", skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "HostIP", skip_serializing_if = "crate::omit::empty")]
     host_ip: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     traffic: Option<Cow<'static, str>>,
-}
-
-fn is_nought(number: &u32) -> bool {
-    *number == 0
 }
 
 #[derive(Debug, Serialize)]
@@ -246,7 +242,7 @@ fn is_nought(number: &u32) -> bool {
 struct UpdateStatus {
     state: &'static str,
     started_at: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     completed_at: Option<String>,
     message: String,
 }

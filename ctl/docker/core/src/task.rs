@@ -26,17 +26,17 @@ pub struct InspectedTask {
     #[serde(rename = "ServiceID")]
     service_id: String,
     /// A replica's number; none for a task that its node stands for.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     slot: Option<u64>,
     /// Of jobs: which run it belongs to.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     job_iteration: Option<Version>,
-    #[serde(rename = "NodeID", skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "NodeID", skip_serializing_if = "crate::omit::empty")]
     node_id: String,
     status: Status,
     desired_state: &'static str,
     networks_attachments: Vec<Attachment>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     generic_resources: Vec<GenericResource>,
 }
 
@@ -46,9 +46,9 @@ struct Status {
     timestamp: String,
     state: &'static str,
     message: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     err: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     container_status: Option<ContainerStatus>,
     port_status: PortStatus,
 }
@@ -57,7 +57,7 @@ struct Status {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct PortStatus {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     ports: Vec<Port>,
 }
 

@@ -2,7 +2,6 @@
 
 use crate::{
     container::ContainerSpec,
-    fields::is_zero,
     generic_resource::{GenericResource, wanted},
     io_limits::IoLimits,
     times::nanos,
@@ -22,12 +21,12 @@ pub(crate) use read::swappiness;
 pub struct TaskTemplate {
     container_spec: ContainerSpec,
     resources: Resources,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     restart_policy: Option<RestartPolicy>,
     placement: Placement,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     networks: Vec<Network>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     log_driver: Option<LogDriver>,
     force_update: u64,
     runtime: Cow<'static, str>,
@@ -36,15 +35,15 @@ pub struct TaskTemplate {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Resources {
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     limits: Option<Amounts>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     reservations: Option<Amounts>,
     /// Of memory and swap together, with a limit of memory; -1 is no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     swap_bytes: Option<i64>,
     /// -1 is as if nothing had been said.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     memory_swappiness: Option<i64>,
     #[serde(flatten)]
     io: IoLimits,
@@ -53,13 +52,13 @@ struct Resources {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Amounts {
-    #[serde(rename = "NanoCPUs", skip_serializing_if = "is_zero")]
+    #[serde(rename = "NanoCPUs", skip_serializing_if = "crate::omit::empty")]
     nano_cpus: u64,
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     memory_bytes: u64,
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     pids: u64,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     generic_resources: Vec<GenericResource>,
 }
 
@@ -68,7 +67,7 @@ struct Amounts {
 struct RestartPolicy {
     condition: Cow<'static, str>,
     /// Five seconds, if a client does not say.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     delay: Option<u64>,
     max_attempts: u32,
     window: u64,
@@ -77,31 +76,31 @@ struct RestartPolicy {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Placement {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     constraints: Vec<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     preferences: Vec<Preference>,
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     max_replicas: u64,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     platforms: Vec<Platform>,
     /// Not docker's, as those that follow.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     affinities: Vec<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     anti_affinities: Vec<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     max_replicas_per: Vec<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     tolerations: Vec<String>,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     strategy: String,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Platform {
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     architecture: String,
     #[serde(rename = "OS")]
     os: String,
@@ -124,9 +123,9 @@ struct Spread {
 /// A network that the tasks are in.
 pub struct Network {
     target: String,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     aliases: Vec<String>,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     fixed_address: String,
 }
 

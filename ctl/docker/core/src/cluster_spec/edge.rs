@@ -9,17 +9,17 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
 pub(super) struct Edge {
     constraints: Vec<String>,
-    #[serde(rename = "ACME", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "ACME", skip_serializing_if = "crate::omit::empty")]
     acme: Option<Acme>,
     traefik_labels: bool,
     trusted_proxies: Vec<String>,
     proxy_protocol: bool,
     shared_hosts: Vec<String>,
     registry_host: String,
-    #[serde(rename = "RegistryTLS", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "RegistryTLS", skip_serializing_if = "crate::omit::empty")]
     registry_tls: Option<Tls>,
     dashboard_host: String,
-    #[serde(rename = "DashboardTLS", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "DashboardTLS", skip_serializing_if = "crate::omit::empty")]
     dashboard_tls: Option<Tls>,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct DataPath {
     encrypted: Option<bool>,
     wire_guard_port: Option<u32>,
     key_epoch: Option<u64>,
-    #[serde(rename = "MTU", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "MTU", skip_serializing_if = "crate::omit::empty")]
     mtu: Option<u32>,
 }
 

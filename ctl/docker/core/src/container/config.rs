@@ -7,7 +7,7 @@ use crate::{
 };
 use proto::wire::{ContainerStdin, mount::Kind};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, ops::Not};
+use std::collections::BTreeMap;
 
 /// The value in Docker's sets of ports and volumes: `{}`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -46,31 +46,31 @@ pub(crate) struct Config {
     attach_stdin: bool,
     attach_stdout: bool,
     attach_stderr: bool,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     exposed_ports: BTreeMap<String, Empty>,
     tty: bool,
     open_stdin: bool,
     stdin_once: bool,
     env: Vec<String>,
     cmd: Option<Vec<String>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     healthcheck: Option<Healthcheck>,
-    #[serde(skip_serializing_if = "Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     args_escaped: bool,
     image: String,
     volumes: Option<BTreeMap<String, Empty>>,
     working_dir: String,
     entrypoint: Option<Vec<String>>,
-    #[serde(skip_serializing_if = "Not::not")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     network_disabled: bool,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     mac_address: String,
     on_build: Option<Vec<String>>,
     labels: BTreeMap<String, String>,
     stop_signal: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     stop_timeout: Option<i64>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     shell: Vec<String>,
 }
 

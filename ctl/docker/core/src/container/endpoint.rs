@@ -32,9 +32,9 @@ pub struct Endpoint {
 /// The requested static addresses.
 #[derive(Debug, Serialize)]
 struct IpamConfig {
-    #[serde(rename = "IPv4Address", skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "IPv4Address", skip_serializing_if = "crate::omit::empty")]
     ipv4: String,
-    #[serde(rename = "IPv6Address", skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "IPv6Address", skip_serializing_if = "crate::omit::empty")]
     ipv6: String,
 }
 

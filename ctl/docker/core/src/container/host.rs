@@ -32,7 +32,7 @@ pub struct HostConfig {
     pub(crate) volumes_from: Option<Vec<String>>,
     /// Rows and columns.
     pub(crate) console_size: [u32; 2],
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     pub(crate) annotations: BTreeMap<String, String>,
     pub(crate) cap_add: Option<Vec<String>>,
     pub(crate) cap_drop: Option<Vec<String>>,
@@ -51,9 +51,9 @@ pub struct HostConfig {
     pub(crate) publish_all_ports: bool,
     pub(crate) readonly_rootfs: bool,
     pub(crate) security_opt: Option<Vec<String>>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     pub(crate) storage_opt: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     pub(crate) tmpfs: BTreeMap<String, String>,
     #[serde(rename = "UTSMode")]
     pub(crate) uts_mode: String,
@@ -99,14 +99,14 @@ pub struct HostConfig {
     io_maximum_iops: u64,
     #[serde(rename = "IOMaximumBandwidth")]
     io_maximum_bandwidth: u64,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     pub(crate) mounts: Vec<Mount>,
     /// Absent for the default paths.
     pub(crate) masked_paths: Option<Vec<String>>,
     /// Absent for the default paths.
     pub(crate) readonly_paths: Option<Vec<String>>,
     /// Absent for the daemon's default.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     pub(crate) init: Option<bool>,
 }
 

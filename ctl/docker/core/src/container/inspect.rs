@@ -91,7 +91,7 @@ struct State {
     error: String,
     started_at: String,
     finished_at: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     health: Option<Health>,
 }
 

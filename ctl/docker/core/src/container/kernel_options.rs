@@ -6,25 +6,25 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(super) struct KernelOptions {
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     domainname: String,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cpu_shares: u64,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cpu_period: u64,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cpu_quota: i64,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cpu_realtime_period: u64,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cpu_realtime_runtime: i64,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cpuset_cpus: String,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cpuset_mems: String,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     oom_kill_disable: bool,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     blkio_weight_device: Vec<DeviceWeight>,
 }
 
@@ -70,8 +70,4 @@ impl From<KernelOptions> for wire::KernelOptions {
         };
         Self { domainname: options.domainname, cgroup: Some(cgroup) }
     }
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }

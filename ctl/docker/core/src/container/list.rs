@@ -35,7 +35,7 @@ pub struct ListedContainer {
     labels: BTreeMap<String, String>,
     state: &'static str,
     status: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     health: Option<Health>,
     host_config: HostSummary,
     network_settings: NetworkSummary,
@@ -53,7 +53,7 @@ struct Health {
 #[serde(rename_all = "PascalCase")]
 struct HostSummary {
     network_mode: String,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     annotations: BTreeMap<String, String>,
 }
 

@@ -15,11 +15,11 @@ use serde::Serialize;
 #[serde(rename_all = "PascalCase")]
 pub struct MountPoint {
     r#type: &'static str,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     name: String,
     source: String,
     pub(crate) destination: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     driver: String,
     mode: String,
     #[serde(rename = "RW")]

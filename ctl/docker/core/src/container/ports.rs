@@ -35,13 +35,13 @@ pub(crate) type PortMap = BTreeMap<String, Vec<PortBinding>>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Port {
     /// The host address; empty if the port is only exposed.
-    #[serde(rename = "IP", skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "IP", skip_serializing_if = "crate::omit::empty")]
     pub ip: String,
     /// The container port.
     #[serde(rename = "PrivatePort")]
     pub private: u32,
     /// The host port, if it is published.
-    #[serde(rename = "PublicPort", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "PublicPort", skip_serializing_if = "crate::omit::empty")]
     pub public: Option<u32>,
     /// `tcp`, `udp` or `sctp`.
     #[serde(rename = "Type")]

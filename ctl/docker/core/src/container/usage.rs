@@ -91,7 +91,7 @@ pub struct Stats {
 #[derive(Debug, Serialize)]
 struct Processes {
     current: u32,
-    #[serde(skip_serializing_if = "crate::fields::is_zero")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     limit: u64,
 }
 

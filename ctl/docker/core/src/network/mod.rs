@@ -41,10 +41,10 @@ pub struct InspectedNetwork {
     peers: Vec<Peer>,
     /// Those on the node that was asked, by their tasks.
     containers: BTreeMap<String, Container>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     services: Option<BTreeMap<String, AttachedService>>,
     /// Absent for local networks.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     status: Option<Status>,
 }
 
@@ -67,10 +67,10 @@ struct Ipam {
 #[serde(rename_all = "PascalCase")]
 struct IpamConfig {
     subnet: String,
-    #[serde(rename = "IPRange", skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "IPRange", skip_serializing_if = "crate::omit::empty")]
     ip_range: String,
     gateway: String,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     auxiliary_addresses: BTreeMap<String, String>,
 }
 

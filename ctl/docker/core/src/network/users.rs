@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 pub(super) struct Container {
     name: String,
     /// Only in local networks, as is the MAC address.
-    #[serde(rename = "EndpointID", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "EndpointID", skip_serializing_if = "crate::omit::empty")]
     endpoint_id: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     mac_address: Option<String>,
     #[serde(rename = "IPv4Address")]
     ipv4: String,
@@ -28,7 +28,7 @@ pub(super) struct AttachedService {
     /// Empty for a service that has none.
     #[serde(rename = "VIP")]
     vip: String,
-    #[serde(rename = "VIPv6", skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "VIPv6", skip_serializing_if = "crate::omit::empty")]
     vip_ipv6: String,
     ports: Vec<String>,
     tasks: Vec<AttachedTask>,
@@ -40,7 +40,7 @@ struct AttachedTask {
     name: String,
     #[serde(rename = "EndpointIP")]
     ipv4: String,
-    #[serde(rename = "EndpointIPv6", skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "EndpointIPv6", skip_serializing_if = "crate::omit::empty")]
     ipv6: String,
     node: String,
     /// Whether it was connected alone, and not with its service.

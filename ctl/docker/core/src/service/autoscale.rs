@@ -9,28 +9,28 @@ use serde::{Deserialize, Serialize};
 pub(super) struct Autoscale {
     min: u32,
     max: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     cpu_percent: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     memory_percent: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     prometheus: Option<Prometheus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     tolerance_percent: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     up: Option<Pace>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     down: Option<Pace>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     connections_per_task: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     requests_per_task: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     concurrency_per_task: Option<f64>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     schedules: Vec<ScheduledBounds>,
     /// In nanoseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     idle: Option<u64>,
 }
 
@@ -52,7 +52,7 @@ struct Prometheus {
     query: String,
     value_per_task: f64,
     /// What stands for it, in what is read.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     login: String,
 }
 
@@ -60,7 +60,7 @@ struct Prometheus {
 #[serde(rename_all = "PascalCase", default)]
 struct Pace {
     /// In nanoseconds, as all of docker's spans.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     window: Option<u64>,
     steps: Vec<Step>,
     counts: Counts,

@@ -17,11 +17,11 @@ pub(super) struct Schedule {
     cron: String,
     time_zone: String,
     overlap: Cow<'static, str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     start_deadline: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     catch_up: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     history: Option<u32>,
     suspended: bool,
 }
@@ -80,9 +80,9 @@ impl Schedule {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct CronStatus {
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     next_run: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     waiting: Vec<String>,
     runs: Vec<CronRun>,
 }
@@ -90,13 +90,13 @@ pub(super) struct CronStatus {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct CronRun {
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     due: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     last_due: Option<String>,
     decided_at: String,
     outcome: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "crate::omit::empty")]
     iteration: Option<u64>,
 }
 
