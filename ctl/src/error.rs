@@ -142,6 +142,17 @@ pub enum CliError {
     /// Services of a stack did not become what was asked for.
     #[error(transparent)]
     StackNotConverged(#[from] StackNotConverged),
+    /// A deployment or rollback was sent, but its result did not arrive.
+    #[error(
+        "the outcome for stack {stack} is unknown: {}\nthe change may have been applied: check 'shoal stack history {stack}' first",
+        .cause.report()
+    )]
+    OutcomeUnknown {
+        /// The stack's name.
+        stack: String,
+        /// The failure that hid the result.
+        cause: Box<CliError>,
+    },
     /// Volumes kept their own versions of tracked project files. Each string names files and their node.
     #[error(
         "the change was applied, but volumes kept their own versions of these project files:\n  {}\nsave them with \

@@ -1,6 +1,7 @@
 //! The output of `stack deploy --format json`.
 
 use super::{releases, routes, services};
+use crate::error::CliError;
 use proto::wire::{
     ApplyStackResponse, ServiceSpec,
     release::State,
@@ -19,7 +20,7 @@ pub enum DeployOutcome {
     AwaitingPromotion,
     /// The command did not wait for the end.
     Running,
-    /// The deployment was rejected, or did not converge.
+    /// The deployment was rejected, did not converge, or has an unknown outcome.
     Failed,
     /// A newer release started.
     Superseded,
@@ -31,6 +32,7 @@ pub enum DeployOutcome {
 pub struct Summary {
     release: Option<u64>,
     outcome: DeployOutcome,
+    outcome_known: bool,
     error: Option<String>,
     rolled_back_by: Option<u64>,
     services: Vec<ServiceSummary>,
@@ -49,7 +51,7 @@ struct ServiceSummary {
 
 impl Summary {
     /// Summarizes a deployment. `applied` has the last known state of the release, and is empty if nothing was applied.
-    pub fn new(applied: &ApplyStackResponse, result: Result<DeployOutcome, String>) -> Self {
+    pub fn new(applied: &ApplyStackResponse, result: Result<DeployOutcome, &CliError>) -> Self {
         let release = applied.release.as_ref();
         let outcome = match &result {
             Ok(outcome) => *outcome,
@@ -60,7 +62,8 @@ impl Summary {
         Self {
             release: release.map(|release| release.number),
             outcome,
-            error: result.err(),
+            outcome_known: !matches!(result, Err(CliError::OutcomeUnknown { .. })),
+            error: result.err().map(CliError::report),
             rolled_back_by: release.and_then(releases::rolled_back_by),
             services: specs().map(|spec| service_summary(applied, spec)).collect(),
             urls: specs()

@@ -81,6 +81,18 @@ the stack was rolled back by release 3
 ";
     assert!(ran.stderr.ends_with(expected), "{}", ran.stderr);
     assert_eq!((ran.status, &summary["Outcome"], &summary["RolledBackBy"]), (1, &json!("failed"), &json!(3)));
+    assert_eq!(summary["OutcomeKnown"], json!(true));
+}
+
+#[tokio::test]
+async fn a_release_that_cannot_be_followed_has_an_unknown_outcome() {
+    let fake = start(vec![vec![release(State::Running)], vec![rollback(State::Succeeded)]]);
+    let (ran, summary) = deploy(&fake, &[]).await;
+    assert!(ran.stderr.contains("the outcome for stack shop is unknown"), "{ran:?}");
+    assert_eq!(
+        (ran.status, &summary["Outcome"], &summary["OutcomeKnown"]),
+        (1, &json!("failed"), &json!(false))
+    );
 }
 
 #[tokio::test]

@@ -41,16 +41,21 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
         }
         Err(error) => Err(error),
     };
+    // A failed takeover removes the stack, so its outcome is known.
+    let is_undone = takeover.is_some() && result.is_err();
     if let Some(takeover) = takeover {
         result = takeover.finish(session, result, applied.release.as_ref()).await;
     }
     if let Ok(outcome @ (DeployOutcome::Succeeded | DeployOutcome::AwaitingPromotion)) = result {
         result = project_delivery::verify(session, &applied.services).await.map(|()| outcome);
     }
+    if let Some(spec) = applied.stack.as_ref().and_then(|stack| stack.spec.as_ref()).filter(|_| !is_undone) {
+        result = result.map_err(|error| release::mark_unknown(error, &spec.name, applied.release.as_ref()));
+    }
     if args.format.is_none() {
         return result.map(drop);
     }
-    let summary = Summary::new(&applied, result.as_ref().copied().map_err(CliError::report));
+    let summary = Summary::new(&applied, result.as_ref().copied());
     // A closed pipe must not hide the failure of the deployment.
     let printed = session.printer.data(json::indented(&summary)?);
     result?;
@@ -122,8 +127,11 @@ async fn apply(
     if let Some(takeover) = takeover {
         takeover.stop(session, &client, &read, &request).await?;
     }
-    let applied =
-        client.control().apply_stack(request).await.map_err(|status| read.rejection(status))?.into_inner();
+    let applied = match client.control().apply_stack(request).await {
+        Ok(response) => response.into_inner(),
+        Err(status) if takeover.is_some() => return Err(read.rejection(status)),
+        Err(status) => return Err(release::mark_unknown(read.rejection(status), &read.stack, None)),
+    };
     let applied = release::with_new_specs(applied);
     for line in stack_changes::done(&applied.changes) {
         if args.format.is_some() {

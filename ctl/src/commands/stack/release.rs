@@ -4,7 +4,10 @@ use super::{Session, git};
 use crate::{
     args::stack::ReleaseArgs,
     client::Client,
-    commands::{cluster_support, retry::until_over},
+    commands::{
+        cluster_support,
+        retry::{is_lost, until_over},
+    },
     error::CliError,
 };
 use futures::stream::{self, LocalBoxStream, StreamExt};
@@ -15,7 +18,7 @@ use proto::{
     },
 };
 use std::{path::Path, time::Duration};
-use tonic::Status;
+use tonic::{Code, Status};
 
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 
@@ -67,6 +70,24 @@ pub fn with_new_specs(mut applied: ApplyStackResponse) -> ApplyStackResponse {
     applied
 }
 
+/// Marks an error as an unknown outcome if it leaves open what became of a change that was sent. `release` is its last known state.
+pub fn mark_unknown(error: CliError, stack: &str, release: Option<&Release>) -> CliError {
+    // A leader that times out, or cannot write its own log, may have replicated the change.
+    let is_indeterminate =
+        |status: &Status| is_lost(status) || matches!(status.code(), Code::DeadlineExceeded | Code::Internal);
+    let is_unknown = match (&error, release.map(Release::state)) {
+        (_, Some(State::Failed | State::Superseded)) => false,
+        (CliError::Connect(_), _) | (CliError::Cluster(_), Some(State::Running)) => true,
+        (CliError::Cluster(statuses), _) => statuses.iter().any(is_indeterminate),
+        _ => false,
+    };
+    if is_unknown {
+        CliError::OutcomeUnknown { stack: stack.to_owned(), cause: Box::new(error) }
+    } else {
+        error
+    }
+}
+
 /// Lists the releases of a stack, the oldest first.
 pub async fn list(client: &Client, stack: &str) -> Result<Vec<Release>, Status> {
     let request = ListReleasesRequest { stack: stack.to_owned() };
@@ -103,4 +124,25 @@ pub fn updates<'a>(
         Some((current.map(|release| (client, release)), next))
     });
     updates.fuse().boxed_local()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_rejection_or_a_failed_release_is_a_known_failure() {
+        for (code, state, expected) in [
+            (Code::InvalidArgument, None, false),
+            (Code::Internal, None, true),
+            (Code::DeadlineExceeded, None, true),
+            (Code::Unavailable, None, true),
+            (Code::Unauthenticated, Some(State::Running), true),
+            (Code::Unavailable, Some(State::Failed), false),
+        ] {
+            let release = state.map(|state| Release { state: state.into(), ..Default::default() });
+            let error = mark_unknown(CliError::cluster(Status::new(code, "")), "shop", release.as_ref());
+            assert_eq!(matches!(error, CliError::OutcomeUnknown { .. }), expected, "{code:?} {state:?}");
+        }
+    }
 }

@@ -16,18 +16,27 @@ pub async fn run(session: &Session, args: RollbackArgs) -> Result<(), CliError> 
     let mut client = session.client().await?;
     release::require_support(&client, "stack rollback").await?;
     let request = RollbackStackRequest {
-        stack: args.stack,
+        stack: args.stack.clone(),
         to: args.to.unwrap_or(0),
         message: args.message.unwrap_or_default(),
     };
-    let applied = client.control().rollback_stack(request).await.map_err(CliError::cluster)?.into_inner();
+    let mark_unknown = |error| release::mark_unknown(error, &args.stack, None);
+    let applied = client
+        .control()
+        .rollback_stack(request)
+        .await
+        .map_err(CliError::cluster)
+        .map_err(mark_unknown)?
+        .into_inner();
     for line in stack_changes::done(&applied.changes) {
         session.printer.line(&line)?;
     }
     deploy::data_warnings(&applied).for_each(|warning| session.printer.note(&warning));
     let spec = applied.stack.and_then(|stack| stack.spec).unwrap_or_default();
     match applied.release {
-        Some(rollback) => follow(session, &mut client, &spec, rollback, &args.wait).await.map(drop),
+        Some(rollback) => {
+            follow(session, &mut client, &spec, rollback, &args.wait).await.map(drop).map_err(mark_unknown)
+        }
         None => {
             session.printer.note(&format!("stack {} already runs that release", spec.name));
             verify_delivery(session, &spec).await
