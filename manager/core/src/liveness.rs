@@ -139,6 +139,11 @@ fn judge(cluster: &Cluster, node: &Node, liveness: &Liveness, moment: Moment) ->
     let (until, reason) = match contact.last_heard {
         // Before an agent has registered there is nothing to place tasks by.
         Some(_) if node.description.is_none() => (now, "it has not registered yet".to_owned()),
+        // Its containers keep running, and the daemon restarts the agent.
+        Some(heard) if contact.goodbye && contact.disk_failed => (
+            heard + PLANNED_RESTART,
+            "a disk error stopped its agent; check its data directory's disk and its kernel log".to_owned(),
+        ),
         Some(heard) if contact.goodbye => (
             heard + PLANNED_RESTART,
             format!("did not return within {PLANNED_RESTART:?} of a planned restart"),
@@ -321,6 +326,15 @@ mod tests {
         *harness.contact(node) = Contact { connected: false, goodbye: true, ..*harness.contact(node) };
         assert_eq!(after(&mut harness, node, 59_999), NodeState::Ready);
         assert_eq!(after(&mut harness, node, 1), NodeState::Down);
+    }
+
+    #[test]
+    fn a_disk_failure_is_not_reported_as_a_planned_restart() {
+        let (mut harness, node) = harness();
+        *harness.contact(node) =
+            Contact { connected: false, goodbye: true, disk_failed: true, ..*harness.contact(node) };
+        assert_eq!(after(&mut harness, node, 60_000), NodeState::Down);
+        assert!(harness.state.node(node).unwrap().status.message.contains("disk error"));
     }
 
     #[test]

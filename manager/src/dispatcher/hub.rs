@@ -90,6 +90,8 @@ struct Known {
     via: Option<NodeId>,
     /// It said that it will be back.
     goodbye: bool,
+    /// Its goodbye reported a disk failure.
+    disk_failed: bool,
     /// It left the cluster: whatever its agent still says, it is not ready.
     left: bool,
     /// From its last heartbeat.
@@ -142,6 +144,7 @@ impl Hub {
             period: Duration::ZERO,
             via,
             goodbye: false,
+            disk_failed: false,
             left: false,
             certificate: None,
             session,
@@ -203,10 +206,11 @@ impl Hub {
         }
     }
 
-    /// Notes that a node's agent will be back.
-    pub fn goodbye(&self, node: NodeId) {
+    /// Records that a node's agent is restarting, and whether a disk failure is the cause.
+    pub fn goodbye(&self, node: NodeId, disk_failed: bool) {
         if let Some(known) = self.nodes().get_mut(&node) {
             known.goodbye = true;
+            known.disk_failed = disk_failed;
             self.has_news.store(true, Ordering::Release);
         }
     }
@@ -349,6 +353,7 @@ impl Hub {
             last_heard: Some(known.last_heard),
             connected: known.session.is_some(),
             goodbye: known.goodbye,
+            disk_failed: known.disk_failed,
             period: known.period,
             via: known.via,
         };

@@ -67,11 +67,11 @@ fn a_node_that_counts_as_down_is_looked_at_again_when_it_speaks_in_its_old_sessi
 fn a_goodbye_lasts_until_the_node_is_back() {
     let hub = Hub::default();
     opened(&hub, 1);
-    hub.goodbye(NODE);
+    hub.goodbye(NODE, true);
     hub.close(NODE, 1, Timestamp(1));
-    assert!(hub.contacts()[&NODE].goodbye);
+    assert!(hub.contacts()[&NODE].goodbye && hub.contacts()[&NODE].disk_failed);
     opened(&hub, 2);
-    assert!(!hub.contacts()[&NODE].goodbye);
+    assert!(!hub.contacts()[&NODE].goodbye && !hub.contacts()[&NODE].disk_failed);
 }
 
 #[test]

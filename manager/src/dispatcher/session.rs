@@ -275,8 +275,8 @@ impl Session {
                 hub.awaited().heard(&tables, self.node, &said);
                 Ok(())
             }
-            Some(agent_message::Kind::Goodbye(_)) => {
-                self.service.hub.goodbye(self.node);
+            Some(agent_message::Kind::Goodbye(goodbye)) => {
+                self.service.hub.goodbye(self.node, goodbye.disk_failed);
                 Err(End::Goodbye)
             }
             Some(agent_message::Kind::CarriedOut(said)) => {

@@ -50,6 +50,8 @@ pub(crate) struct Node {
     pub runtime: Runtime,
     /// See [`crate::Handle::set_host_stopping`].
     pub is_host_stopping: AtomicBool,
+    /// Whether the worker is stopping because it cannot write its task store.
+    pub has_disk_failed: AtomicBool,
     pub volumes: Volumes,
     pub bind_sources: BindSources,
     pub writer_checks: WriterChecks,
@@ -111,6 +113,7 @@ impl Node {
             proxies: Arc::new(Proxies::new(&config.network.run_dir)),
             runtime,
             is_host_stopping: AtomicBool::new(false),
+            has_disk_failed: AtomicBool::new(false),
             volumes: Volumes::new(&config.data_dir).with_events(events.clone()),
             bind_sources: BindSources::new(config.sockets.clone(), config.users.is_some()),
             writer_checks: WriterChecks::new(&config.data_dir),

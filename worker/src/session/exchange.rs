@@ -258,7 +258,8 @@ impl Exchange {
             return End::Stopped;
         }
         let told = async {
-            let goodbye = message(agent_message::Kind::Goodbye(Goodbye {}));
+            let disk_failed = self.node.has_disk_failed.load(Ordering::SeqCst);
+            let goodbye = message(agent_message::Kind::Goodbye(Goodbye { disk_failed }));
             if self.outbound.send(goodbye).await.is_ok() {
                 while let Ok(Some(_)) = self.inbound.message().await {}
             }

@@ -24,7 +24,7 @@ use crate::{
 use futures::future::BoxFuture;
 use handle::{CHANNEL_CAPACITY, Channels};
 use proto::model::{NodeId, Task};
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 use task_group::TaskGroup;
 use tokio::sync::mpsc;
 use worker_core::{
@@ -113,6 +113,7 @@ impl Worker {
         if matches!(result, Ok(Ended::Cleared)) {
             handle.standalone.give_places_back().await;
         }
+        node.has_disk_failed.store(result.is_err(), Ordering::SeqCst);
         session_task.shutdown().await;
         tokio::join!(executor.wind_down(), handle.builds.stop());
         node.log_senders.stop().await;

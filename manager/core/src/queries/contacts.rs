@@ -52,6 +52,8 @@ pub struct Contact {
     pub connected: bool,
     /// Whether it announced a restart, and has not registered since.
     pub goodbye: bool,
+    /// Whether a disk failure caused that restart.
+    pub disk_failed: bool,
     /// The heartbeat period that its agent was sent, if known. The setting may have been shortened since.
     pub period: Duration,
     /// The manager that forwards its session, unless that is the leader.

@@ -303,7 +303,9 @@ fn refusal(error: WriteError) -> ProposeError {
         RaftError::APIError(_) => ProposeError::NotLeader,
         RaftError::Fatal(fatal) => {
             warn!(error = %fatal, "Raft has stopped on this manager");
-            ProposeError::Storage(fatal.to_string())
+            ProposeError::Storage(format!(
+                "{fatal}; check its disk and its daemon log. The other managers may still apply the change"
+            ))
         }
     }
 }

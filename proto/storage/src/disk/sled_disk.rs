@@ -28,7 +28,7 @@ use super::{
     commit::{commit, write_failed},
     error::show,
     files::Files,
-    guarded::guarded,
+    guarded::{GuardedDb, guarded},
     integrity::IntegrityMarker,
     layout::Stem,
     op,
@@ -52,7 +52,7 @@ const JOURNALED_BYTES_END: usize = 1 << 20;
 /// Keeps tables in a sled database in a directory of its own.
 #[derive(Debug)]
 pub struct SledDisk {
-    db: sled::Db,
+    db: GuardedDb,
     /// A second handle on sled's log, which sled itself does not sync.
     log: File,
     files: Files,
@@ -84,7 +84,7 @@ impl SledDisk {
         let files = Files::create(dir)?;
         let lock = files.lock()?;
         files.recover()?;
-        let db = open_sled(&files)?;
+        let db = GuardedDb::new(open_sled(&files)?);
         let reach = files.open_reach()?;
         let log = files.settle()?;
         if files.spilled().map_err(|source| DiskError::Prepare { path: files.blobs(), source })? {
