@@ -120,10 +120,7 @@ impl TaskMachine {
                 held.fail(NODE_RESTARTED, now)
             }
             RecoveredContainer::Absent if held.state() >= TaskState::Starting => {
-                held.fail(
-                    "the daemon exited while starting the container, and the container does not exist",
-                    now,
-                );
+                held.fail("its node lost power, or the daemon exited, while starting the container", now);
             }
             RecoveredContainer::Absent => {}
         }

@@ -52,7 +52,7 @@ impl TaskMachine {
             }
             // Its ports and addresses may have been reserved only in memory, so the start cannot continue.
             RecoveredContainer::Absent if self.task.desired == DesiredState::Running => {
-                self.fail("the daemon exited while starting the container", now);
+                self.fail("its node lost power, or the daemon exited, while starting the container", now);
             }
             RecoveredContainer::Absent | RecoveredContainer::Lost { .. } => {}
         }
