@@ -1,5 +1,6 @@
 //! Packs a project path as a tar archive. It has no owners or times, so equal checkouts give equal digests.
 
+use crate::output::sizes;
 use proto::{
     content_digest::{Algorithm, ContentDigest},
     file_list::{Content, FileList},
@@ -42,10 +43,14 @@ pub(super) enum PackError {
     #[error("cannot read {}: {cause}; make it readable, or mount a named volume", path.display())]
     Read { path: PathBuf, cause: io::Error },
     #[error(
-        "the stack's project files exceed the size limit: raise --project-files-limit, put code into the image with \
-         build:, or copy data into a named volume with `shoal volume import`"
+        "the stack's project files exceed the size limit: {} is left for this path, which has at least {} of content and {} \
+         of tar headers (about 1KiB per file); raise --project-files-limit, put code into the image with build:, or copy data \
+         into a named volume with `shoal volume import`",
+        sizes::binary(*.bytes_max),
+        sizes::binary(*.content_bytes),
+        sizes::binary(*.header_bytes)
     )]
-    TooLarge,
+    TooLarge { bytes_max: u64, content_bytes: u64, header_bytes: u64 },
 }
 
 /// Packs a file or directory, or only the required entries if there is no `source`. Links below it stay links.
@@ -59,12 +64,16 @@ pub(super) fn pack(source: Option<&Path>, layout: &Layout, bytes_max: u64) -> Re
         let name = if source.is_file() { FILE_NAME } else { "" };
         pending.push((fs::canonicalize(source).map_err(unreadable(source))?, PathBuf::from(name)));
     }
+    let mut content_bytes: u64 = 0;
     while let Some((path, name)) = pending.pop() {
         let failed = unreadable(&path);
         let metadata = fs::symlink_metadata(&path).map_err(failed)?;
         let size = if metadata.is_file() { metadata.len() } else { 0 };
-        if (tar.get_ref().len() as u64).saturating_add(size) > bytes_max {
-            return Err(PackError::TooLarge);
+        let archive_bytes = (tar.get_ref().len() as u64).saturating_add(size);
+        content_bytes = content_bytes.saturating_add(size);
+        if archive_bytes > bytes_max {
+            let header_bytes = archive_bytes.saturating_sub(content_bytes);
+            return Err(PackError::TooLarge { bytes_max, content_bytes, header_bytes });
         }
         missing.retain(
             |required, _| if metadata.is_dir() { *required != name } else { !required.starts_with(&name) },
@@ -143,5 +152,18 @@ mod tests {
             let archive = pack(Some(root.join(name).as_path()), &Layout::default(), u64::MAX).unwrap();
             assert_eq!(archive.digest.as_str(), digest, "{name}");
         }
+    }
+
+    #[test]
+    fn the_size_error_separates_content_from_headers() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["a", "b"] {
+            fs::write(dir.path().join(name), [0; 512]).unwrap();
+        }
+        let error = pack(Some(dir.path()), &Layout::default(), 1024).map(drop).unwrap_err().to_string();
+        assert!(
+            error.contains("1KiB is left for this path, which has at least 1KiB of content and 1KiB of tar"),
+            "{error}"
+        );
     }
 }
