@@ -83,7 +83,7 @@ const OVERLAY_PROBES: [Probe; 2] = [
         name: "nf_tables balancing",
         remedy: "enable CONFIG_NFT_NUMGEN, or run 'modprobe nft_numgen'; without it services have no VIPs",
         hook: "type nat hook prerouting priority -100",
-        rule: "dnat ip to ip daddr . numgen inc mod 16 map { 192.0.2.1 . 0 : 192.0.2.2 }",
+        rule: "meta mark set numgen inc mod 16 dnat ip to ip daddr . meta mark map { 192.0.2.1 . 0 : 192.0.2.2 }",
     },
     Probe {
         name: "nf_tables reject",

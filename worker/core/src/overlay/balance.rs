@@ -34,6 +34,12 @@ impl Tier {
         usize::from(self.0)
     }
 
+    /// Returns the nft statement that stores the next slot in the packet mark. The maps are keyed by the mark, because nft 1.0.2
+    /// rejects `numgen` in a concatenation.
+    pub(super) fn mark_next_slot(self) -> String {
+        format!("meta mark set numgen inc mod {}", self.0)
+    }
+
     /// Chooses the tier in which no backend gets more than 5 connections where another gets 4, up to 1024 backends.
     pub fn for_backends(count: usize) -> Self {
         let is_even = |tier: &&Self| count == tier.slots() || count * 4 <= tier.slots();

@@ -269,8 +269,8 @@ pub(super) fn publishing(family: Family) -> String {
 /// Returns the rules of that chain, one for each tier.
 pub(super) fn port_rules(family: Family) -> [String; Tier::ALL.len()] {
     Tier::ALL.map(|tier| {
-        let (word, map, slots) = (family.word(), Set::Ports(family, tier).name(), tier.slots());
-        let lookup = format!("meta l4proto . th dport . numgen inc mod {slots} map @{map}");
-        format!("meta l4proto {{ tcp, udp, sctp }} dnat {word} to {lookup}")
+        let (word, map, mark) = (family.word(), Set::Ports(family, tier).name(), tier.mark_next_slot());
+        let lookup = format!("meta l4proto . th dport . meta mark map @{map}");
+        format!("meta l4proto {{ tcp, udp, sctp }} {mark} dnat {word} to {lookup}")
     })
 }

@@ -183,6 +183,8 @@ impl Rules {
 
     fn refuse_rules(&self) -> Vec<String> {
         let known = "ct state established,related accept".to_owned();
+        // Balancing leaves the slot in the mark, and VXLAN would match that against the host's policy routing rules.
+        let unmark = "meta mark set 0".to_owned();
         let rules = |family: Family| {
             let (word, vips) = (family.word(), Set::Vips(family).name());
             let message = match family {
@@ -194,7 +196,7 @@ impl Rules {
                 format!("{word} daddr @{vips} reject with {message} port-unreachable"),
             ]
         };
-        iter::once(known).chain(self.families().flat_map(rules)).collect()
+        [known, unmark].into_iter().chain(self.families().flat_map(rules)).collect()
     }
 
     /// A container that is balanced to itself would take its own packet for a forgery, and would answer itself directly.
@@ -238,11 +240,11 @@ fn balancing(family: Family) -> String {
     format!("balance_{}", family.word())
 }
 
-/// A map without the virtual address ends its rule, and the next tier is asked.
+/// Returns one rule per tier. A packet whose VIP is not in a map falls through to the next rule.
 fn balance_rules(family: Family) -> [String; Tier::ALL.len()] {
     Tier::ALL.map(|tier| {
-        let (word, slots, map) = (family.word(), tier.slots(), Set::Slots(family, tier).name());
-        format!("dnat {word} to {word} daddr . numgen inc mod {slots} map @{map}")
+        let (word, mark, map) = (family.word(), tier.mark_next_slot(), Set::Slots(family, tier).name());
+        format!("{mark} dnat {word} to {word} daddr . meta mark map @{map}")
     })
 }
 

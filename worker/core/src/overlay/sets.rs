@@ -124,15 +124,11 @@ impl Set {
     pub fn kind(self) -> String {
         match self {
             Self::Vips(family) => format!("typeof {} daddr", family.word()),
-            Self::Slots(family, tier) => {
-                let word = family.word();
-                format!("typeof {word} daddr . numgen inc mod {} : {word} daddr", tier.slots())
-            }
+            Self::Slots(family, _) => format!("typeof {0} daddr . meta mark : {0} daddr", family.word()),
             Self::Sources(family) => format!("typeof iifname . {} saddr", family.word()),
             Self::Hairpins => "typeof iifname . oifname".to_owned(),
-            Self::Ports(family, tier) => {
-                let (word, slots) = (family.word(), tier.slots());
-                format!("typeof meta l4proto . th dport . numgen inc mod {slots} : {word} daddr . th dport")
+            Self::Ports(family, _) => {
+                format!("typeof meta l4proto . th dport . meta mark : {} daddr . th dport", family.word())
             }
             Self::Zones => "typeof ether saddr : ct zone".to_owned(),
             Self::Origins => "type ether_addr : mark".to_owned(),

@@ -15,6 +15,7 @@ use crate::sockets::{
     DEADLINE, accept, assert_lost, assert_refused, connect, listen, receive, seen_over_tcp, seen_over_udp,
     talk,
 };
+use crate::world::ip;
 
 /// Binds a datagram socket that speaks to one address only.
 pub(super) async fn speak(from: &Namespace, to: SocketAddr) -> UdpSocket {
@@ -47,6 +48,10 @@ fn asked(socket: &UdpSocket) -> u32 {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_virtual_address_is_balanced_over_the_endpoints_on_all_hosts() {
     let cluster = Cluster::new().await;
+    // The slot in the packet mark must not reach the host's policy routing.
+    for host in &cluster.hosts {
+        ip(&host.namespace, "rule add fwmark 1 prohibit").await;
+    }
     let mut table = table(1);
     cluster.apply(&table).await;
     let [a, b, c] = &cluster.members(&table).await;
