@@ -7,6 +7,9 @@
 /// The name of the profile.
 pub const DEFAULT_PROFILE: &str = "shoal-default";
 
+const MOUNT_SECURITYFS: &str = "mount securityfs at /sys/kernel/security";
+const INSTALL_PARSER: &str = "install the package that provides apparmor_parser";
+
 /// What a node says about AppArmor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Seen<'a> {
@@ -16,6 +19,8 @@ pub struct Seen<'a> {
     pub profiles: &'a str,
     /// Whether there is a program that loads profiles.
     pub has_parser: bool,
+    /// Whether securityfs, through which profiles are loaded, is mounted. Containers and LXC guests often lack it.
+    pub has_securityfs: bool,
 }
 
 /// What follows for the containers of a node.
@@ -23,8 +28,8 @@ pub struct Seen<'a> {
 pub enum Plan {
     /// They run without: the kernel runs no AppArmor.
     Without,
-    /// They run without, though the kernel would have it: nothing can load the profile.
-    Unloadable,
+    /// They run without a profile, because it cannot be loaded. Contains the remedy.
+    Unloadable(&'static str),
     /// The profile has to be loaded first.
     Load,
     /// They run under it.
@@ -41,7 +46,8 @@ pub fn plan(seen: Seen) -> Plan {
     match seen {
         Seen { enabled, .. } if !enabled.starts_with('Y') => Plan::Without,
         _ if is_loaded() => Plan::Ready,
-        Seen { has_parser: false, .. } => Plan::Unloadable,
+        Seen { has_securityfs: false, .. } => Plan::Unloadable(MOUNT_SECURITYFS),
+        Seen { has_parser: false, .. } => Plan::Unloadable(INSTALL_PARSER),
         _ => Plan::Load,
     }
 }
@@ -102,12 +108,21 @@ mod tests {
 
     #[test]
     fn the_profile_is_loaded_where_the_kernel_has_a_use_for_it() {
-        let seen = Seen { enabled: "Y\n", profiles: "/usr/bin/man (enforce)\n", has_parser: true };
+        let seen = Seen {
+            enabled: "Y\n",
+            profiles: "/usr/bin/man (enforce)\n",
+            has_parser: true,
+            has_securityfs: true,
+        };
         let loaded = "/usr/bin/man (enforce)\nshoal-default (enforce)\n";
         assert_eq!(plan(seen), Plan::Load);
         assert_eq!(plan(Seen { profiles: "shoal-default-2 (enforce)\n", ..seen }), Plan::Load);
         assert_eq!(plan(Seen { profiles: loaded, has_parser: false, ..seen }), Plan::Ready);
-        assert_eq!(plan(Seen { has_parser: false, ..seen }), Plan::Unloadable);
+        assert_eq!(plan(Seen { has_parser: false, ..seen }), Plan::Unloadable(INSTALL_PARSER));
+        assert_eq!(
+            plan(Seen { profiles: "", has_securityfs: false, ..seen }),
+            Plan::Unloadable(MOUNT_SECURITYFS)
+        );
         for enabled in ["N\n", ""] {
             assert_eq!(plan(Seen { enabled, profiles: loaded, ..seen }), Plan::Without);
         }

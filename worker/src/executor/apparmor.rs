@@ -45,22 +45,25 @@ fn parser() -> Option<&'static str> {
 
 fn planned() -> Plan {
     let profiles = fs::read_to_string(PROFILES).unwrap_or_default();
-    plan(Seen { enabled: &enabled(), profiles: &profiles, has_parser: parser().is_some() })
+    // Only a missing file disables confinement, not a failure to check for it.
+    let has_securityfs = Path::new(PROFILES).try_exists().unwrap_or(true);
+    plan(Seen { enabled: &enabled(), profiles: &profiles, has_parser: parser().is_some(), has_securityfs })
 }
 
-/// Loads the profile when the daemon starts, also in place of one that an earlier version loaded; containers that run are
-/// under the new one then. Says whether they have to do without it though the kernel would have it.
-pub(crate) fn load_at_start() -> Result<bool, AppArmorError> {
+/// Loads or replaces the profile at startup, which also applies to running containers. Returns a remedy if AppArmor is enabled
+/// but containers run without it.
+pub(crate) fn load_at_start() -> Result<Option<&'static str>, AppArmorError> {
     match planned() {
-        Plan::Load | Plan::Ready => load().map(|()| false),
-        plan => Ok(plan == Plan::Unloadable),
+        Plan::Load | Plan::Ready => load().map(|()| None),
+        Plan::Unloadable(remedy) => Ok(Some(remedy)),
+        Plan::Without => Ok(None),
     }
 }
 
 /// Names the profile for a container that asks for none, and loads it again if somebody unloaded it.
 pub(crate) fn of_containers() -> Result<Option<String>, AppArmorError> {
     match planned() {
-        Plan::Without | Plan::Unloadable => return Ok(None),
+        Plan::Without | Plan::Unloadable(_) => return Ok(None),
         Plan::Load => load()?,
         Plan::Ready => {}
     }

@@ -126,10 +126,8 @@ async fn open_stored(config: &WorkerConfig, facilities: &Facilities) -> Result<S
 
 async fn load_apparmor() {
     match blocking(apparmor::load_at_start).await {
-        Ok(false) => {}
-        Ok(true) => {
-            warn!("containers run without AppArmor: install the package that provides apparmor_parser")
-        }
+        Ok(None) => {}
+        Ok(Some(remedy)) => warn!("containers run without AppArmor: {remedy}"),
         Err(error) => warn!(error = %Chain(&error), "cannot start containers with AppArmor"),
     }
 }
