@@ -10,7 +10,7 @@ use std::{
 /// Everything that is judged. What could not be seen is the sentence that says why.
 #[derive(Debug, Clone)]
 pub struct Facts {
-    pub is_root: bool,
+    pub privilege: Privilege,
     /// What was tried for containers; nothing without root.
     pub containers: Vec<worker_runtime::Check>,
     /// What was tried for networks; nothing without root.
@@ -34,6 +34,27 @@ pub struct Facts {
     pub network_managers: Vec<RunningManager>,
     /// Whether systemd is the init system.
     pub has_systemd: bool,
+}
+
+/// The privilege of this process on the host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Privilege {
+    Root,
+    User,
+    /// Any user in a user namespace, whose root has no capabilities on the host.
+    UserNamespace,
+}
+
+impl Privilege {
+    /// Classifies a process by its `/proc/self/uid_map`, which kernels without user namespaces lack. The initial namespace maps
+    /// every ID to itself (user_namespaces(7)).
+    pub fn of(is_root: bool, uid_map: Option<&str>) -> Self {
+        match uid_map {
+            Some(map) if map.split_whitespace().ne(["0", "0", "4294967295"]) => Self::UserNamespace,
+            _ if is_root => Self::Root,
+            _ => Self::User,
+        }
+    }
 }
 
 /// The UDP ports of the traffic between nodes.

@@ -56,7 +56,7 @@ pub use interfaces::{InterfaceUsage, Traffic};
 pub use left_files::LeftFilesError;
 pub use output::Output;
 pub use overlay::{OverlayError, mount_read_only};
-pub use preflight::{Check, KERNEL_CHECK, preflight};
+pub use preflight::{Check, KERNEL_CHECK, MEMORY_CGROUP_CHECK, preflight};
 pub use probe::Executed;
 pub use processes::ContainerProcess;
 pub use root_layout::RootLayout;

@@ -4,6 +4,7 @@ use crate::{
     cgroup::Hierarchies,
     overlay::{self, Changes},
     private_mounts,
+    shim::os,
 };
 use nix::{
     mount::{MntFlags, MsFlags, mount, umount2},
@@ -15,8 +16,8 @@ use worker_core::oci_spec::CgroupVersion;
 /// The name of the check that reports the kernel's release.
 pub const KERNEL_CHECK: &str = "kernel";
 
-/// The first kernel with `mount_setattr`, which libcontainer uses. Networks need 5.16 or backports, which they probe for.
-const KERNEL_MIN: (u32, u32) = (5, 12);
+/// The name of the check for the memory controller, without which containers still run.
+pub const MEMORY_CGROUP_CHECK: &str = "memory cgroup";
 
 /// One thing containers need.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +35,7 @@ pub struct Check {
 /// Looks at everything containers need of this machine, trying what can be tried. `scratch` is an
 /// empty folder where containers will be kept.
 pub fn preflight(scratch: &Path) -> Vec<Check> {
-    vec![kernel(), cgroups(), overlayfs(scratch), seccomp(), namespaces()]
+    vec![kernel(), cgroups(), memory_cgroup(), overlayfs(scratch), seccomp(), namespaces()]
 }
 
 fn check(name: &'static str, remedy: &'static str, found: Result<String, String>) -> Check {
@@ -42,21 +43,18 @@ fn check(name: &'static str, remedy: &'static str, found: Result<String, String>
     Check { name, ok, detail: found.unwrap_or_else(|problem| problem), remedy }
 }
 
+/// Probes for the newest system call that containers need. The remedy names the version that networks need too.
 fn kernel() -> Check {
     let found = uname().map_err(|errno| errno.desc().to_owned()).and_then(|system| {
         let release = system.release().to_string_lossy().into_owned();
-        match version(&release) {
-            Some(version) if version >= KERNEL_MIN => Ok(release),
-            Some(_) => Err(format!("{release} is too old")),
-            None => Err(format!("{release} has no version number")),
+        let root = fs::File::open("/").map_err(|error| format!("cannot open /: {error}"))?;
+        if os::has_mount_setattr(&root.into()) {
+            Ok(release)
+        } else {
+            Err(format!("{release} is too old: it lacks mount_setattr"))
         }
     });
     check(KERNEL_CHECK, "boot Linux 5.16 or newer", found)
-}
-
-fn version(release: &str) -> Option<(u32, u32)> {
-    let mut parts = release.split(|c: char| !c.is_ascii_digit()).map(|part| part.parse().ok());
-    Some((parts.next()??, parts.next()??))
 }
 
 fn cgroups() -> Check {
@@ -64,8 +62,8 @@ fn cgroups() -> Check {
         let available = hierarchies.controllers();
         // Version 2 has no controller for devices: a filter takes its place.
         let needed: &[&str] = match hierarchies.version() {
-            CgroupVersion::V1 => &["cpu", "memory", "pids", "devices"],
-            CgroupVersion::V2 => &["cpu", "memory", "pids"],
+            CgroupVersion::V1 => &["cpu", "pids", "devices"],
+            CgroupVersion::V2 => &["cpu", "pids"],
         };
         let missing: Vec<&str> =
             needed.iter().copied().filter(|name| !available.iter().any(|a| a == name)).collect();
@@ -76,9 +74,17 @@ fn cgroups() -> Check {
             Err(format!("{version} without {}", missing.join(", ")))
         }
     });
-    let remedy = "mount cgroup2 at /sys/fs/cgroup and enable the missing controllers in the kernel \
-                  (some need a boot parameter, such as cgroup_enable=memory)";
+    let remedy = "mount cgroup2 at /sys/fs/cgroup and enable the missing controllers in the kernel";
     check("cgroups", remedy, found)
+}
+
+fn memory_cgroup() -> Check {
+    let found = if Hierarchies::detect().is_ok_and(|hierarchies| hierarchies.has_memory_controller()) {
+        Ok("enabled".into())
+    } else {
+        Err("disabled: containers with a memory limit cannot start, and builds have no limit".into())
+    };
+    check(MEMORY_CGROUP_CHECK, "add cgroup_enable=memory to the kernel command line, and reboot", found)
 }
 
 fn overlayfs(scratch: &Path) -> Check {
@@ -148,13 +154,6 @@ fn namespaces() -> Check {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn kernel_versions_are_compared_as_numbers() {
-        assert!(version("6.1.0-18-amd64") >= Some(KERNEL_MIN));
-        assert!(version("5.4.0") < Some(KERNEL_MIN));
-        assert_eq!(version("mystery"), None);
-    }
 
     #[test]
     fn a_machine_that_runs_these_tests_has_everything_and_nothing_is_left() {

@@ -156,6 +156,11 @@ impl Runtime {
         self.cgroups.support()
     }
 
+    /// Returns whether the memory of containers can be limited.
+    pub fn has_memory_controller(&self) -> bool {
+        self.cgroups.has_memory_controller()
+    }
+
     /// The folder of a task's container, whether it is there or not.
     pub fn dir(&self, task: TaskId) -> ContainerDir {
         ContainerDir::new(&self.containers(), task)

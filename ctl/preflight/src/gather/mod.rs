@@ -8,7 +8,7 @@ mod ports;
 
 use crate::{
     Options,
-    facts::{DataPathPorts, Facts, Memory, Settings},
+    facts::{DataPathPorts, Facts, Memory, Privilege, Settings},
     parse::meminfo,
 };
 use disk::Scratch;
@@ -21,11 +21,12 @@ use worker_network::{Survey, Switch};
 
 /// Looks at everything.
 pub async fn facts(options: &Options) -> Facts {
-    let is_root = nix::unistd::geteuid().is_root();
+    let uid_map = fs::read_to_string("/proc/self/uid_map").ok();
+    let privilege = Privilege::of(nix::unistd::geteuid().is_root(), uid_map.as_deref());
     let scratch = Scratch::near(&options.data_dir);
-    // Both need root for everything they try, and would blame the kernel.
+    // Without the host's root, the probes would fail and blame the kernel.
     let (mut containers, mut network) = (Vec::new(), Vec::new());
-    if is_root {
+    if privilege == Privilege::Root {
         if let Ok(scratch) = &scratch {
             containers = worker_runtime::preflight(scratch.path());
         }
@@ -34,7 +35,7 @@ pub async fn facts(options: &Options) -> Facts {
     let survey = worker_network::survey().await.unwrap_or_default();
     let data_path = DataPathPorts { vxlan: options.data_path_port, wireguard: options.wireguard_port };
     Facts {
-        is_root,
+        privilege,
         containers,
         network,
         listen_addr: options.listen_addr,

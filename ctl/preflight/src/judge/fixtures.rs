@@ -1,7 +1,9 @@
 //! A machine that has everything, for the tests.
 
 use super::sizes::GIB;
-use crate::facts::{Clock, DataPathPorts, Discipline, Disk, Facts, Firewalls, Memory, Settings, Space};
+use crate::facts::{
+    Clock, DataPathPorts, Discipline, Disk, Facts, Firewalls, Memory, Privilege, Settings, Space,
+};
 use std::time::Duration;
 use worker_network::Outcome;
 
@@ -19,7 +21,7 @@ pub fn facts() -> Facts {
         remedy: "install the package nftables",
     };
     Facts {
-        is_root: true,
+        privilege: Privilege::Root,
         containers: vec![kernel],
         network: vec![nft],
         listen_addr: "0.0.0.0:2377".parse().expect("an address"),

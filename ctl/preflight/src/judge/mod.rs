@@ -19,11 +19,11 @@ use crate::{check::Check, facts::Facts};
 
 /// Judges everything.
 pub fn all(facts: &Facts) -> Vec<Check> {
-    let mut checks = vec![parts::root(facts.is_root)];
+    let mut checks = vec![parts::root(facts.privilege)];
     checks.extend(facts.containers.iter().map(parts::container));
     checks
         .extend(facts.network.iter().map(|tried| parts::network(tried, facts.data_path.wireguard.is_some())));
-    versions::enforce(&mut checks);
+    versions::explain(&mut checks);
     checks.push(ports::listen_addr(facts.listen_addr, &facts.listen));
     checks.extend(ports::all(facts.listen_addr, facts.data_path, &facts.sockets));
     checks.extend(clock::all(&facts.clock));

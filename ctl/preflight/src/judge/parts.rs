@@ -1,22 +1,33 @@
 //! Root, and what was tried for containers and networks, in the words of this crate.
 
-use crate::check::Check;
+use crate::{check::Check, facts::Privilege};
 use worker_network::{Outcome, WIREGUARD_CHECK};
+use worker_runtime::MEMORY_CGROUP_CHECK;
 
-/// Without root most of the rest can't be tried.
-pub fn root(is_root: bool) -> Check {
-    if is_root {
-        return Check::ok("root", "yes");
+/// Requires root on the host, without which most probes are skipped.
+pub fn root(privilege: Privilege) -> Check {
+    match privilege {
+        Privilege::Root => Check::ok("root", "yes"),
+        Privilege::User => Check::missing(
+            "root",
+            "no; skipped the checks that need root: cgroups, namespaces, mounts, interfaces and firewall rules",
+            "run this again with sudo; the daemon needs root too",
+        ),
+        Privilege::UserNamespace => Check::missing(
+            "root",
+            "this is a user namespace, such as an unprivileged LXC guest, where Linux permits no cgroup device filter; \
+             skipped the container and network checks",
+            "run Shoal in a virtual machine or on the host itself",
+        ),
     }
-    let found =
-        "no; skipped the checks that need root: cgroups, namespaces, mounts, interfaces and firewall rules";
-    Check::missing("root", found, "run this again with sudo; the daemon needs root too")
 }
 
-/// What was tried for containers.
+/// Judges a container feature. Only the memory controller is optional.
 pub fn container(tried: &worker_runtime::Check) -> Check {
     if tried.ok {
         Check::ok(tried.name, &tried.detail)
+    } else if tried.name == MEMORY_CGROUP_CHECK {
+        Check::warning(tried.name, &tried.detail, tried.remedy)
     } else {
         Check::missing(tried.name, &tried.detail, tried.remedy)
     }
@@ -42,8 +53,25 @@ mod tests {
 
     #[test]
     fn without_root_a_machine_is_no_node() {
-        assert_eq!(root(true).state, State::Ok);
-        assert_eq!(root(false).state, State::Missing);
+        for uid_map in [None, Some("         0          0 4294967295\n")] {
+            assert_eq!(root(Privilege::of(true, uid_map)).state, State::Ok);
+            assert_eq!(root(Privilege::of(false, uid_map)).state, State::Missing);
+        }
+    }
+
+    #[test]
+    fn a_user_namespace_is_named_as_the_cause() {
+        for uid_map in ["0 100000 65536\n", "0 0 1\n", ""] {
+            let check = root(Privilege::of(true, Some(uid_map)));
+            assert!(check.state == State::Missing && check.found.contains("unprivileged LXC"), "{check:?}");
+        }
+    }
+
+    #[test]
+    fn a_missing_memory_controller_is_only_a_warning() {
+        let tried =
+            worker_runtime::Check { name: MEMORY_CGROUP_CHECK, ok: false, detail: String::new(), remedy: "" };
+        assert_eq!(container(&tried).state, State::Warning);
     }
 
     #[test]

@@ -1,4 +1,6 @@
-//! The minimum versions of Linux and nft. A probe that fails on an older version needs an upgrade, not a kernel option.
+//! Explains failed probes by the versions of Linux and nft: an old one needs an upgrade, not a kernel option.
+//!
+//! Distributions backport features, so a version alone never fails a check.
 
 use crate::check::{Check, State};
 use worker_network::{EGRESS_CHECK, NFT_CHECK, is_nft_probe};
@@ -8,24 +10,25 @@ use worker_runtime::KERNEL_CHECK;
 const KERNEL_MIN: [u32; 3] = [5, 16, 0];
 const KERNEL_REMEDY: &str = "boot Linux 5.16 or newer (on Ubuntu 22.04, install linux-generic-hwe-22.04)";
 
-/// The oldest version that is known to load all of Shoal's tables; 1.0.2 rejects the load balancing maps.
-const NFT_MIN: [u32; 3] = [1, 0, 6];
-const NFT_REMEDY: &str = "install nftables 1.0.6 or newer; if the distribution has none, as Ubuntu 22.04, upgrade the distribution";
+/// The oldest version that is known to load all of Shoal's tables.
+const NFT_MIN: [u32; 3] = [1, 0, 2];
+const NFT_REMEDY: &str = "install nftables 1.0.2 or newer, then check again";
 
 /// Amends the results of the container and network probes.
-pub fn enforce(checks: &mut [Check]) {
+pub fn explain(checks: &mut [Check]) {
     nft(checks);
     kernel(checks);
 }
 
 fn nft(checks: &mut [Check]) {
+    let has_failed = checks.iter().any(|check| check.state == State::Missing && is_nft_probe(&check.name));
     let Some(nft) = checks.iter_mut().find(|check| check.name == NFT_CHECK) else { return };
-    if is_older(nft, NFT_MIN) {
+    if has_failed && is_older(nft, NFT_MIN) {
         *nft = Check::missing(NFT_CHECK, format!("{} is too old", nft.found), NFT_REMEDY);
     }
     if nft.state == State::Missing {
         for probe in checks.iter_mut().filter(|check| check.state != State::Ok && is_nft_probe(&check.name)) {
-            probe.remedy = "install nftables 1.0.6 or newer, then check again".into();
+            probe.remedy = NFT_REMEDY.into();
         }
     }
 }
@@ -48,10 +51,9 @@ fn kernel(checks: &mut [Check]) {
         );
         Check::missing(KERNEL_CHECK, found, KERNEL_REMEDY)
     } else {
-        let found = format!(
-            "{release} is too old, unless it has backports, which cannot be probed without nft 1.0.6"
-        );
-        Check::missing(KERNEL_CHECK, found, KERNEL_REMEDY)
+        let found =
+            format!("{release} may lack the egress hook, which cannot be probed without a working nft");
+        Check::warning(KERNEL_CHECK, found, NFT_REMEDY)
     };
 }
 
@@ -80,15 +82,24 @@ mod tests {
         };
         let mut checks =
             [Check::ok(KERNEL_CHECK, kernel), Check::ok(NFT_CHECK, format!("nftables v{nft}")), egress];
-        enforce(&mut checks);
+        explain(&mut checks);
         checks
     }
 
     #[test]
     fn an_old_nft_is_named_and_no_kernel_option_is_blamed() {
-        let [_, nft, egress] = judged("6.8.0", "1.0.2", false);
-        assert_eq!(nft, Check::missing("nft", "nftables v1.0.2 is too old", NFT_REMEDY));
-        assert!(egress.remedy.starts_with("install nftables 1.0.6"));
+        let [_, nft, egress] = judged("6.8.0", "0.9.8", false);
+        assert_eq!(nft, Check::missing("nft", "nftables v0.9.8 is too old", NFT_REMEDY));
+        assert_eq!(egress.remedy, NFT_REMEDY);
+    }
+
+    #[test]
+    fn no_version_fails_a_check_without_a_probe() {
+        let states = |nft, has_egress| judged("5.14.0", nft, has_egress).map(|check| check.state);
+        for nft in ["0.9.8", "1.0.2", "1.0.4"] {
+            assert_eq!(states(nft, true), [State::Ok; 3]);
+        }
+        assert_eq!(states("0.9.8", false), [State::Warning, State::Missing, State::Missing]);
     }
 
     #[test]

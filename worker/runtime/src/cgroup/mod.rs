@@ -78,6 +78,11 @@ impl Hierarchies {
         }
     }
 
+    /// Returns whether memory can be limited.
+    pub fn has_memory_controller(&self) -> bool {
+        self.controllers().iter().any(|name| name == "memory")
+    }
+
     /// Whether swap can be limited.
     pub fn limit_swap(&self) -> bool {
         match self.version {

@@ -75,6 +75,11 @@ pub(crate) fn restrict_private(mount: &OwnedFd, attr_set: u64) -> Result<(), Err
     set_attributes(mount, 0, libc::mount_attr { attr_set, attr_clr: 0, propagation, userns_fd: 0 })
 }
 
+/// Returns whether the kernel has mount_setattr(2). The call sets no attributes, so any file serves.
+pub(crate) fn has_mount_setattr(file: &OwnedFd) -> bool {
+    restrict(file, 0, false) != Err(Errno::ENOSYS)
+}
+
 fn set_attributes(mount: &OwnedFd, flags: i32, attributes: libc::mount_attr) -> Result<(), Errno> {
     let (fd, size) = (mount.as_raw_fd(), size_of::<libc::mount_attr>());
     // SAFETY: the kernel reads an empty path and `size` bytes of attributes, which live until it returns.
