@@ -59,6 +59,9 @@ impl Build {
         for warning in &plan.warnings {
             self.job.client.warn(warning.render(self.dockerfile_name())).await;
         }
+        if let Some(warning) = self.job.runner.memory_warning(&self.settings) {
+            self.job.client.warn(warning.to_owned()).await;
+        }
         for name in &self.job.options.no_cache_stages {
             if !plan.stages.iter().any(|stage| stage.name.eq_ignore_ascii_case(name)) {
                 self.job.client.warn(format!("--no-cache-filter: the target needs no stage `{name}`")).await;

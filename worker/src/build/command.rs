@@ -105,6 +105,12 @@ impl BuildSettings {
         })
     }
 
+    /// Returns the memory limit in bytes, or 0 for none. The default, three quarters of the node's memory, applies only with the
+    /// memory controller. An explicit limit is never dropped, so the command fails if it cannot be enforced.
+    pub(super) fn memory_limit(&self, node_bytes: u64, has_controller: bool) -> u64 {
+        self.memory_bytes.unwrap_or(if has_controller { node_bytes / 4 * 3 } else { 0 })
+    }
+
     pub(super) fn effective_hostname(&self) -> &str {
         self.hostname.as_deref().unwrap_or(DEFAULT_HOSTNAME)
     }
@@ -117,6 +123,13 @@ fn parse_all<T: FromStr<Err: Display>>(flag: &str, values: &[String]) -> Result<
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_default_memory_limit_is_dropped_without_the_controller() {
+        let default = BuildSettings::default();
+        assert_eq!([default.memory_limit(400, true), default.memory_limit(400, false)], [300, 0]);
+        assert_eq!(BuildSettings { memory_bytes: Some(100), ..default }.memory_limit(400, false), 100);
+    }
 
     #[test]
     fn invalid_settings_are_rejected_with_their_flag() {

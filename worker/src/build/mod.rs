@@ -55,6 +55,14 @@ impl BuildRunner {
         Self { node, directory, executions: TaskTracker::new(), stopping: CancellationToken::new() }
     }
 
+    /// Returns a warning if commands with these settings run without a memory limit.
+    pub fn memory_warning(&self, settings: &BuildSettings) -> Option<&'static str> {
+        (settings.memory_bytes.is_none() && !self.node.runtime.has_memory_controller()).then_some(
+            "the build has no memory limit, because the node has no memory cgroup controller: add cgroup_enable=memory to its \
+             kernel command line",
+        )
+    }
+
     /// Runs a command and returns its exit code. The command blocks while `output` is full.
     ///
     /// When this returns, the container is gone. Dropping the future cancels the command, which is then cleaned up in the

@@ -17,9 +17,9 @@ const MAX_PIDS: u64 = 8192;
 /// The kernel kills these processes first when the node runs out of memory.
 const OOM_SCORE_ADJ: i32 = 1000;
 
-/// Returns a command's memory limit in bytes, which defaults to three quarters of the node's memory.
+/// Returns a command's memory limit in bytes, or 0 for none.
 pub(super) fn memory_limit(node: &Node, settings: &BuildSettings) -> u64 {
-    settings.memory_bytes.unwrap_or(node.description.memory_bytes / 4 * 3)
+    settings.memory_limit(node.description.memory_bytes, node.runtime.has_memory_controller())
 }
 
 /// Builds the spec. Blocks.
