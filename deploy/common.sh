@@ -51,8 +51,15 @@ install_packages() {
   rm -f "$log"
 }
 
-# Another apt-get may be at work, as on a machine that has just started.
-apt_get() { apt-get -qq -o DPkg::Lock::Timeout=120 "$@" </dev/null; }
+# Runs apt-get, and waits for its locks, which a host that has just booted often holds. DPkg::Lock::Timeout covers only dpkg's.
+apt_get() {
+  local deadline=$(($(date +%s) + 300))
+  until apt-get -qq -o DPkg::Lock::Timeout=300 "$@" </dev/null; do
+    case $(lslocks --raw --output PATH) in */apt/lists/lock* | */apt/archives/lock*) ;; *) return 1 ;; esac
+    [ "$(date +%s)" -lt "$deadline" ] || return 1
+    sleep 3
+  done
+}
 
 # need_rust: finds a cargo that is new enough, also where rustup puts it, or says how to get one.
 need_rust() {

@@ -2,6 +2,7 @@
 # Installs or upgrades Shoal from a directory or a base URL that has its packages and SHA256SUMS.
 # With --download, it saves the verified package as FILE and installs nothing.
 set -eu
+export DEBIAN_FRONTEND=noninteractive
 
 die() { echo "install.sh: $*" >&2; exit 1; }
 has() { command -v "$1" >/dev/null; }
@@ -36,18 +37,28 @@ file_pattern() {
   esac
 }
 
+# Runs apt-get, and waits for its locks, which a host that has just booted often holds. DPkg::Lock::Timeout covers only dpkg's.
+apt_get() {
+  deadline=$(($(date +%s) + 300))
+  until apt-get -o DPkg::Lock::Timeout=300 "$@"; do
+    case $(lslocks --raw --output PATH) in */apt/lists/lock* | */apt/archives/lock*) ;; *) return 1 ;; esac
+    [ "$(date +%s)" -lt "$deadline" ] || return 1
+    sleep 3
+  done
+}
+
 install_deb() {
   # The lists of a new server are missing or stale. The dependencies may be installed already, so this may fail.
-  apt-get -qq update || true
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -o DPkg::Lock::Timeout=120 -o Dpkg::Options::=--force-confold "$1"
+  apt_get -qq update || true
+  apt_get install -y -o Dpkg::Options::=--force-confold "$1"
 }
 
 # The packages only recommend restic, and many hosts skip recommendations.
 install_restic() {
   if has apt-get; then
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends -o DPkg::Lock::Timeout=120 restic
+    apt_get install -y --no-install-recommends restic
   elif has dnf; then
-    dnf install -y restic
+    dnf install -y restic || { echo "install.sh: on RHEL and its derivatives, restic is in EPEL: enable that repository first" >&2; return 1; }
   else
     zypper --non-interactive install restic
   fi

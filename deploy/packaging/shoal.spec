@@ -58,6 +58,7 @@ if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 %dir /etc/shoal
 %dir /usr/share/doc/shoal
 %config(noreplace) /etc/shoal/config.toml
+%config(noreplace) /etc/needrestart/conf.d/shoal.conf
 
 %files docker
 /usr/bin/docker

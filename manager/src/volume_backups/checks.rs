@@ -8,7 +8,7 @@ use tonic::Status;
 pub(super) fn restic(hostname: &str, probed: &VolumeStepResult) -> Result<(), Status> {
     require(!probed.restic_version.is_empty(), || {
         format!(
-            "restic is not installed on node {hostname}: run `apt-get install restic` or `dnf install restic` there (0.14 or later)"
+            "restic is not installed on node {hostname}: run `apt-get install restic` or `dnf install restic` there (0.14 or later; RHEL has it in EPEL)"
         )
     })
 }

@@ -7,10 +7,12 @@ use tests::cluster::program;
 
 const ROOT: &str = "ssh://root@10.0.2.10:2222";
 
-/// Makes a host like a cloud image: without nftables, and with a stand-in for the package mirror.
+/// Makes a host like a cloud image that has just booted: it lacks nftables, and apt's lists are locked for the first two attempts.
 const FRESH_IMAGE: &str = r#"mv /usr/sbin/nft /root/nft
-printf '%s\n' '#!/bin/sh' 'echo "$*" | grep -q " nftables$" && mv /root/nft /usr/sbin/nft' >/usr/local/sbin/apt-get
-chmod 755 /usr/local/sbin/apt-get"#;
+printf '%s\n' '#!/bin/sh' 'echo >>/root/attempts; [ $(wc -l </root/attempts) -gt 2 ] || exit 100' \
+  'echo "$*" | grep -q " nftables$" && mv /root/nft /usr/sbin/nft' >/usr/local/sbin/apt-get
+printf '%s\n' '#!/bin/sh' '[ $(wc -l </root/attempts) -gt 2 ] || echo /var/lib/apt/lists/lock' >/usr/local/sbin/lslocks
+chmod 755 /usr/local/sbin/apt-get /usr/local/sbin/lslocks"#;
 /// Rejects logins as cloud-init does for root.
 const NO_ROOT: &str =
     r#"sed -i 's/^/command="echo Please login as the user ubuntu; exit 142" /' /run/authorized_keys"#;
@@ -53,6 +55,7 @@ fn a_host_is_installed_joined_and_upgraded_over_ssh() -> Result<()> {
     add(ROOT, 0, "is ready as a worker")?;
     let files =
         "cd /etc; md5sum systemd/system/shoal* systemd/network/*shoal* NetworkManager/conf.d/*shoal* shoal/*
+                 md5sum needrestart/conf.d/shoal.conf
                  find /usr/local -name '*shoal*' | sort";
     ensure!(host.sh(files)? == manager.sh(files)?, "the files differ from those of deploy/install");
     host.sh("echo '# edited' >/etc/shoal/config.toml")?;

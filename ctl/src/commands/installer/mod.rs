@@ -23,9 +23,10 @@ macro_rules! system_file {
 }
 
 const CONFIG: &str = include_str!("../../../../deploy/config.toml");
-/// The files that the packages have below `/usr/lib`. The daemon's unit is last, because it marks a complete installation.
-const SYSTEM_FILES: [(&str, &str); 5] = [
+/// The units and drop-in files of the packages. The daemon's unit is last, because it marks a complete installation.
+const SYSTEM_FILES: [(&str, &str); 6] = [
     system_file!("system/", "", "NetworkManager/conf.d/50-shoal.conf"),
+    system_file!("system/", "", "needrestart/conf.d/shoal.conf"),
     system_file!("system/", "", "systemd/network/00-shoal.link"),
     system_file!("system/", "", "systemd/network/00-shoal.network"),
     system_file!("systemd/", "systemd/system/", "shoal-containers.service"),

@@ -125,13 +125,23 @@ install_binary() { # CONFIG
   start_daemon restart
 }
 
+# Runs apt-get, and waits for its locks, which a host that has just booted often holds. DPkg::Lock::Timeout covers only dpkg's.
+apt_get() {
+  deadline=$(($(date +%s) + 300))
+  until apt-get -o DPkg::Lock::Timeout=300 "$@"; do
+    case $(lslocks --raw --output PATH) in */apt/lists/lock* | */apt/archives/lock*) ;; *) return 1 ;; esac
+    [ "$(date +%s)" -lt "$deadline" ] || return 1
+    sleep 3
+  done
+}
+
 # The client has compared the versions already, so the package managers may reinstall and downgrade.
 install_deb() {
   export DEBIAN_FRONTEND=noninteractive
-  set -- install -qy --reinstall --allow-downgrades --no-remove -o DPkg::Lock::Timeout=120 \
+  set -- install -qy --reinstall --allow-downgrades --no-remove \
     -o DPkg::Use-Pty=0 -o DPkg::Options::=--force-confold "$STAGE/shoal.deb"
   # A new host may have no package lists yet.
-  apt-get "$@" || { apt-get -q update && apt-get "$@"; }
+  apt_get "$@" || { apt_get -q update && apt_get "$@"; }
 }
 
 install_rpm() {
@@ -150,8 +160,8 @@ install_tar() { "$STAGE/tar/deploy/install"; }
 install_packages() { # NAME...
   if has apt-get; then
     export DEBIAN_FRONTEND=noninteractive
-    set -- install -qy --no-install-recommends --no-remove -o DPkg::Lock::Timeout=120 -o DPkg::Use-Pty=0 "$@"
-    apt-get "$@" || { apt-get -q update && apt-get "$@"; }
+    set -- install -qy --no-install-recommends --no-remove -o DPkg::Use-Pty=0 "$@"
+    apt_get "$@" || { apt_get -q update && apt_get "$@"; }
   elif has dnf; then
     dnf install -y "$@"
   elif has zypper; then
@@ -172,7 +182,11 @@ install_dependencies() {
   [ $# = 0 ] || install_packages "$@"
 }
 
-install_restic() { has restic || install_packages restic; }
+install_restic() {
+  if has restic || install_packages restic; then return; fi
+  if has dnf; then echo "on RHEL and its derivatives, restic is in EPEL: enable that repository first"; fi
+  return 1
+}
 
 # The unit has Type=notify, so the socket accepts requests when this returns.
 start_daemon() { # start|restart

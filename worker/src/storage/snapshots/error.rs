@@ -10,7 +10,9 @@ const URL_FORM: &str = "s3:https://HOST/BUCKET[/PREFIX], without the bucket in H
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs)] // The messages describe the variants.
 pub enum ResticError {
-    #[error("restic is not installed: run `apt-get install restic` or `dnf install restic`")]
+    #[error(
+        "restic is not installed: run `apt-get install restic` or `dnf install restic` (RHEL has it in EPEL)"
+    )]
     NotInstalled,
     #[error("restic {0} is too old: install 0.14 or later")]
     TooOld(String),
