@@ -14,6 +14,17 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// The permissions of the token, as Cloudflare's dashboard names them.
 const PERMISSIONS: &str = "use an API token with Zone:Read and DNS:Edit for the zone";
 
+/// The TTL that means "automatic", which all proxied records have.
+const AUTOMATIC_TTL: u32 = 1;
+
+/// A TXT, A or AAAA record.
+struct Record {
+    id: String,
+    value: Value,
+    /// Whether Cloudflare publishes its own addresses instead, and proxies the requests.
+    is_proxied: bool,
+}
+
 /// A zone at Cloudflare.
 pub(super) struct Cloudflare {
     client: Client,
@@ -41,6 +52,7 @@ impl Cloudflare {
         Ok(this)
     }
 
+    /// Adds and removes values. New addresses of a proxied name are proxied too, so that they stay hidden.
     pub(super) async fn change(
         &self,
         name: &str,
@@ -48,29 +60,33 @@ impl Cloudflare {
         removed: &[Value],
     ) -> Result<(), DnsError> {
         let present = self.list(name).await?;
-        for value in added.iter().filter(|value| present.iter().all(|(_, known)| known != *value)) {
+        for value in added.iter().filter(|value| present.iter().all(|known| known.value != **value)) {
             let (kind, content) = match value {
                 Value::Txt(text) => ("TXT", format!("\"{text}\"")),
                 Value::Address(address) => {
                     (if address.is_ipv4() { "A" } else { "AAAA" }, address.to_string())
                 }
             };
-            let record = json!({"type": kind, "name": name, "content": content, "ttl": TTL});
+            let proxied = matches!(value, Value::Address(_)) && present.iter().any(|known| known.is_proxied);
+            let ttl = if proxied { AUTOMATIC_TTL } else { TTL };
+            let record =
+                json!({"type": kind, "name": name, "content": content, "ttl": ttl, "proxied": proxied});
             self.call(Method::POST, self.records.clone(), Some(record)).await?;
         }
-        for (id, _) in present.iter().filter(|(_, value)| removed.contains(value)) {
+        for Record { id, .. } in present.iter().filter(|known| removed.contains(&known.value)) {
             self.call(Method::DELETE, format!("{}/{id}", self.records), None).await?;
         }
         Ok(())
     }
 
     pub(super) async fn addresses(&self, name: &str) -> Result<BTreeSet<IpAddr>, DnsError> {
-        let address = |(_, value)| if let Value::Address(address) = value { Some(address) } else { None };
+        let address =
+            |record: Record| if let Value::Address(address) = record.value { Some(address) } else { None };
         Ok(self.list(name).await?.into_iter().filter_map(address).collect())
     }
 
-    /// Returns the TXT, A and AAAA records of a name, each with its ID.
-    async fn list(&self, name: &str) -> Result<Vec<(String, Value)>, DnsError> {
+    /// Returns the TXT, A and AAAA records of a name.
+    async fn list(&self, name: &str) -> Result<Vec<Record>, DnsError> {
         let records =
             self.call(Method::GET, format!("{}?name={name}&per_page=5000", self.records), None).await?;
         let read = |record: &Json| {
@@ -80,7 +96,7 @@ impl Cloudflare {
                 "A" | "AAAA" => Value::Address(content.parse().ok()?),
                 _ => return None,
             };
-            Some((id_of(record)?.to_owned(), value))
+            Some(Record { id: id_of(record)?.to_owned(), value, is_proxied: record["proxied"] == true })
         };
         // The name is checked again, so that a filter that the API ignores cannot delete other records.
         let is_named =
@@ -199,6 +215,24 @@ mod tests {
         assert_eq!(
             (records.len(), &records[0]["content"], &records[1]["type"]),
             (5, &json!("\"two\""), &json!("AAAA"))
+        );
+    }
+
+    #[tokio::test]
+    async fn new_addresses_are_proxied_only_if_their_name_is() {
+        let name = "edge.shop.example";
+        let record = json!({"id": "old", "type": "A", "name": name, "content": "192.0.2.9", "proxied": true});
+        let records = Arc::new(Mutex::new(vec![record]));
+        let zone =
+            Cloudflare::open(&serve(records.clone()).await, &host("shop.example"), b"good").await.unwrap();
+        let [old, v4, v6] =
+            ["192.0.2.9", "192.0.2.1", "2001:db8::1"].map(|it| Value::Address(it.parse().unwrap()));
+        zone.change(name, &[v4.clone(), v6, Value::Txt("text".to_owned())], &[old]).await.unwrap();
+        zone.change("direct.shop.example", &[v4], &[]).await.unwrap();
+        let records = records.lock().unwrap();
+        assert_eq!(
+            Vec::from_iter(records.iter().map(|it| it["proxied"] == true)),
+            [true, true, false, false]
         );
     }
 
