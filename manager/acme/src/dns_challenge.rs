@@ -80,16 +80,27 @@ async fn remove(zones: &ClusterDns, txt: &TxtRecord) -> Result<(), DnsError> {
 
 /// Returns the zone and the name for a host's record: the last name of its CNAME chain that is in one of the zones.
 ///
-/// So a CNAME delegates the challenge, and a wildcard CNAME to elsewhere, which also matches the challenge's name, does not.
+/// A wildcard CNAME also matches the challenge's name, but is no delegation: if its target is not writable, the record goes to the
+/// challenge's own name. That is the second choice, because a record below a host stops the wildcard from matching the host
+/// (RFC 4592, 2.2.2).
 async fn locate(zones: &ClusterDns, host: &HostPattern) -> Result<(HostPattern, String), Stop> {
     let start = format!("_acme-challenge.{}", host.as_str().trim_start_matches("*."));
     let own = zones.zone_of(&start).map(|(_, zone)| zone.resolver);
     let resolver = own.unwrap_or_else(|| zones.zones.values().find_map(|zone| zone.resolver));
-    let chain =
-        Resolver::new(resolver).await.aliases(&start).await.map_err(|error| {
-            Stop::failed(FailureKind::Transient, format!("cannot look up {start}: {error}"))
-        })?;
-    let found = chain.into_iter().rev().find_map(|name| Some((zones.zone_of(&name)?.0.clone(), name)));
+    let resolver = Resolver::new(resolver).await;
+    let chain = resolver
+        .aliases(&start)
+        .await
+        .map_err(|error| Stop::failed(FailureKind::Transient, format!("cannot look up {start}: {error}")))?;
+    let found = chain.iter().rev().find_map(|name| Some((zones.zone_of(name)?.0.clone(), name.clone())));
+    if let Some((own_zone, _)) = zones.zone_of(&start)
+        && let Some((zone, target)) = found.as_ref().filter(|(_, name)| *name != start)
+        && resolver.is_wildcard_alias(&start, &chain[1]).await
+        && let Ok(zone) = Zone::open(zones, zone).await
+        && zone.rejects_txt(target).await
+    {
+        return Ok((own_zone.clone(), start.clone()));
+    }
     found.ok_or_else(|| {
         let remedy = "add its zone with `shoal dns zone add`, or make it a CNAME to a name in one";
         Stop::failed(

@@ -18,6 +18,8 @@ use std::{
 
 /// The TTL of all records, in seconds. It is the lowest that Cloudflare allows.
 const TTL: u32 = 60;
+/// The TXT value with which permissions are tested.
+const TEST_VALUE: &str = "shoal-test";
 
 /// Error of a DNS server or a provider's API. It never contains a token.
 #[derive(Debug, thiserror::Error)]
@@ -70,7 +72,7 @@ enum Provider {
 /// Checks a zone's credentials by adding a test record and removing it.
 pub async fn check_zone(name: &HostPattern, zone: &DnsZone) -> Result<(), DnsError> {
     // An update policy may allow only this name.
-    let (record, value) = (format!("_acme-challenge.{name}"), [Value::Txt("shoal-test".to_owned())]);
+    let (record, value) = (format!("_acme-challenge.{name}"), [Value::Txt(TEST_VALUE.to_owned())]);
     let zone = Zone::new(name, zone).await?;
     zone.change(&record, &value, &[]).await?;
     zone.change(&record, &[], &value).await
@@ -105,6 +107,12 @@ impl Zone {
             Provider::Cloudflare(api) => api.change(name, added, removed).await,
             Provider::Rfc2136(server) => server.change(name, added, removed).await,
         }
+    }
+
+    /// Returns whether the provider rejects changes to a name's TXT records. It tests that by removing a value that is absent.
+    pub(crate) async fn rejects_txt(&self, name: &str) -> bool {
+        let removed = self.change(name, &[], &[Value::Txt(TEST_VALUE.to_owned())]).await;
+        matches!(removed, Err(DnsError::Rejected(_)))
     }
 
     /// Returns the A and AAAA records of a name, as the provider has them.

@@ -50,6 +50,13 @@ impl Resolver {
         Ok(chain)
     }
 
+    /// Returns whether a name is an alias of `target` only through a wildcard. A wildcard also matches the names below it, unless
+    /// the name exists (RFC 4592, 3.3.1).
+    pub(crate) async fn is_wildcard_alias(&self, name: &str, target: &str) -> bool {
+        let below = self.aliases(&format!("shoal-test.{name}")).await.unwrap_or_default();
+        below.get(1).is_some_and(|alias| alias == target)
+    }
+
     /// Checks that a zone's authoritative servers have a TXT value. One that is down does not count, because the CA skips it too.
     pub(super) async fn check_served(&self, zone: &str, name: &str, value: &str) -> Result<(), DnsError> {
         let mut servers: Vec<SocketAddr> = Vec::new();

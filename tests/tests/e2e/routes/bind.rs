@@ -24,7 +24,10 @@ options {
 };
 controls { };
 key "shoal" { algorithm hmac-sha256; secret "SECRET"; };
-zone "shop.example" { type primary; file "shop"; update-policy { grant shoal zonesub ANY; }; };
+zone "shop.example" {
+    type primary; file "shop";
+    update-policy { deny shoal name edge.shop.example. TXT; grant shoal zonesub ANY; };
+};
 zone "other.example" { type primary; file "other"; };
 "#;
 const APEX: &str = "$TTL 60\n@ SOA ns.shop.example. admin 1 60 60 600 1\n@ NS ns.shop.example.\n";
@@ -44,7 +47,9 @@ impl Bind {
         fs::write(file("named.conf"), CONFIG.replace("ADDRESS", &ip.to_string()).replace("SECRET", SECRET))?;
         fs::write(
             file("shop"),
-            format!("{APEX}ns A {ip}\nedge A 192.0.2.9\n_acme-challenge.apps TXT foreign\n"),
+            format!(
+                "{APEX}ns A {ip}\nedge A 192.0.2.9\n*.cname CNAME edge\n_acme-challenge.apps TXT foreign\n"
+            ),
         )?;
         fs::write(file("other"), format!("{APEX}_acme-challenge CNAME other.delegated.shop.example.\n"))?;
         // Debian's AppArmor profile confines the installed path to its own directories.

@@ -65,7 +65,12 @@ fn check_wildcard(cluster: &TestCluster, bind: &Bind, pebble: &Pebble) -> Result
     // The restarted node's proxy has caught up by now.
     client.expect("--http2 -H Host:pr-2.apps.shop.example https://pr-1.apps.shop.example/", 200, &[])?;
     await_records(cluster, bind, "TXT", "other.delegated.shop.example", &[])?;
-    rejected(cluster, "dns zone rm shop.example", "--acme-wildcard needs it")
+    rejected(cluster, "dns zone rm shop.example", "--acme-wildcard needs it")?;
+
+    // A wildcard CNAME matches the challenge's name, and the update policy denies TXT records at its target.
+    shoal(cluster, "service update -d --route-add *.cname.shop.example:8080 web")?;
+    client.await_status("https://a.cname.shop.example/", 200)?;
+    Ok(())
 }
 
 fn check_edge_name(cluster: &TestCluster, bind: &Bind) -> Result<()> {
