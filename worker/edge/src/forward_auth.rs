@@ -14,7 +14,7 @@ use crate::{
 };
 use http::{
     HeaderMap, HeaderName, HeaderValue, Request, Response, Version,
-    header::{CONTENT_LENGTH, COOKIE, EXPECT, HOST},
+    header::{CACHE_CONTROL, CONTENT_LENGTH, COOKIE, EXPECT, HOST, PROXY_AUTHORIZATION, SET_COOKIE},
     request::Parts,
 };
 use proto::model::{ForwardAuth, RouteProtocol};
@@ -24,8 +24,8 @@ use worker_core::edge::rewrite;
 
 /// The auth service's decision.
 pub(crate) enum Verdict {
-    /// The request continues with these headers.
-    Admitted(HeaderMap),
+    /// The request continues with these headers, and its response sets these cookies.
+    Admitted(HeaderMap, Vec<HeaderValue>),
     /// The client gets this response. The lease keeps its connection.
     Denied(Response<Content>, Lease),
 }
@@ -59,13 +59,28 @@ pub(crate) async fn check(
         {
             admitted.append(name, value.clone());
         }
-        return Ok(Verdict::Admitted(admitted));
+        let cookies = response.headers().get_all(SET_COOKIE).iter().cloned().collect();
+        return Ok(Verdict::Admitted(admitted, cookies));
     }
     if response.status().is_informational() {
         return Err(Rejection::BadResponse);
     }
     headers::prepare_response(&mut response)?;
     Ok(Verdict::Denied(response.map(|body| Content::Upstream(CheckedIncoming::new(body, is_http2))), lease))
+}
+
+/// Adds the auth service's cookies to a response. The task's own come last, so that a renewal cannot undo a logout.
+pub(crate) fn add_cookies(response: &mut HeaderMap, mut cookies: Vec<HeaderValue>) {
+    if cookies.is_empty() {
+        return;
+    }
+    cookies.extend(response.get_all(SET_COOKIE).iter().cloned());
+    response.remove(SET_COOKIE);
+    for cookie in cookies {
+        response.append(SET_COOKIE, cookie);
+    }
+    // The task may have allowed shared caches to store the response, which now contains a session.
+    response.append(CACHE_CONTROL, HeaderValue::from_static("private"));
 }
 
 /// Returns a GET with the client's headers, and the original request in `X-Forwarded-*`.
@@ -78,6 +93,10 @@ fn subrequest(
 ) -> Result<Request<RequestBody>, http::Error> {
     let mut headers = head.headers.clone();
     headers::remove_hop_by_hop(&mut headers);
+    // These credentials are meant for this proxy, on whose behalf the auth service checks them.
+    if let Some(credentials) = head.headers.get(PROXY_AUTHORIZATION) {
+        headers.insert(PROXY_AUTHORIZATION, credentials.clone());
+    }
     // Some auth services prefer `X-Original-URL` to the headers below.
     headers::remove_where(&mut headers, |name| {
         name.starts_with("x-original-") || name.starts_with("x_original_")

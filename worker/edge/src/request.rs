@@ -49,6 +49,8 @@ pub(crate) struct Exchange {
     tunnel: Option<Tunnel>,
     /// The `Set-Cookie` header that pins the client to another task than it asked for.
     cookie: Option<HeaderValue>,
+    /// The `Set-Cookie` headers of the auth service. An error response has them too, because the old session may be spent.
+    auth_cookies: Vec<HeaderValue>,
 }
 
 impl Exchange {
@@ -87,6 +89,7 @@ pub(crate) async fn handle(
         _slot: None,
         tunnel: None,
         cookie: None,
+        auth_cookies: Vec::new(),
     };
     let mut response = match destination {
         Ok(Destination::Route(matched)) => {
@@ -118,6 +121,7 @@ pub(crate) async fn handle(
         let task = exchange.lease.as_ref().map(|lease| lease.backend.task);
         entry.respond(response.status(), response.headers(), task);
     }
+    forward_auth::add_cookies(response.headers_mut(), std::mem::take(&mut exchange.auth_cookies));
     if let Some(cookie) = exchange.cookie.take() {
         response.headers_mut().append(SET_COOKIE, cookie);
     }
@@ -170,7 +174,10 @@ async fn serve(
     if let Some(auth) = &spec.forward_auth {
         // Boxed, because most requests do not need this large future.
         match Box::pin(forward_auth::check(client, matched, auth, &mut head)).await? {
-            Verdict::Admitted(headers) => identity = Some(headers),
+            Verdict::Admitted(headers, cookies) => {
+                identity = Some(headers);
+                exchange.auth_cookies = cookies;
+            }
             Verdict::Denied(response, lease) => {
                 exchange._denial = Some(lease);
                 return Ok(response);

@@ -23,12 +23,14 @@ async fn an_admitted_request_has_only_the_identity_that_the_auth_service_sets() 
     let proxy = Proxy::with(Limits::default(), update(&[guarded(&task)]), &[&task]).await;
     let mut forged =
         request("/a/../b?c").method("POST").header("cookie", "session=1").header("connection", "x-user");
+    forged = forged.header("proxy-authorization", "Basic YTpi");
     for name in ["x-user", "x_role", "x-role", "x-forwarded-uri", "x-original-url"] {
         forged = forged.header(name, "forged");
     }
     let pending = proxy.connect().await.start(forged.body(text("form")).unwrap()).await;
     let call = task.call().await;
     let asked = call.request.headers();
+    assert_eq!(asked["proxy-authorization"], "Basic YTpi");
     let described =
         ["cookie", "x-forwarded-method", "x-forwarded-host", "x-forwarded-uri"].map(|name| &asked[name]);
     assert_eq!(described, ["session=1", "POST", HOST, "/b?c"]);
@@ -37,8 +39,22 @@ async fn an_admitted_request_has_only_the_identity_that_the_auth_service_sets() 
         Response::builder().status(202).header("x-user", "ann").header("x-other", "1").body(empty()).unwrap(),
     );
     let response = pending.response().await;
+    assert_eq!(header(&response, "seen-proxy-authorization"), "");
     let seen = ["seen-x-user", "seen-x-role", "seen-x_role", "seen-x-other", "target", "content-length"];
     assert_eq!(seen.map(|name| header(&response, name)), ["ann", "", "", "", "/b?c", "4"]);
+}
+
+#[tokio::test]
+async fn renewed_cookies_reach_the_client_before_those_of_the_task() {
+    let mut task = Task::start();
+    let proxy = Proxy::with(Limits::default(), update(&[guarded(&task)]), &[&task]).await;
+    let pending = proxy.connect().await.start(get("/manual", &[])).await;
+    let renewal = Response::builder().status(202).header("set-cookie", "a=1").header("set-cookie", "b=2");
+    task.call().await.respond(renewal.body(empty()).unwrap());
+    task.call().await.respond(Response::builder().header("set-cookie", "c=3").body(empty()).unwrap());
+    let response = pending.response().await;
+    assert_eq!(Vec::from_iter(response.headers().get_all("set-cookie")), ["a=1", "b=2", "c=3"]);
+    assert_eq!(header(&response, "cache-control"), "private");
 }
 
 #[tokio::test]
