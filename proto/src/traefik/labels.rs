@@ -20,6 +20,10 @@ pub(super) struct Labels<'a> {
     pub(super) routers: BTreeMap<&'a str, Options<'a>>,
     pub(super) services: BTreeMap<&'a str, Options<'a>>,
     pub(super) middlewares: BTreeMap<&'a str, Options<'a>>,
+    /// The middlewares that other services of the stack define in different ways.
+    pub(super) ambiguous_middlewares: BTreeSet<&'a str>,
+    /// `traefik.port` of Traefik v1, which authentik's guide still uses.
+    pub(super) fallback_port: Option<u16>,
     /// The names of TCP and UDP routers.
     pub(super) stream_routers: BTreeSet<&'a str>,
     /// The routers in the container labels that are ignored, because the service labels have routers too.
@@ -45,7 +49,11 @@ impl<'a> Labels<'a> {
         if labels.routers.is_empty() && labels.stream_routers.is_empty() {
             container.services.append(&mut labels.services);
             container.middlewares.append(&mut labels.middlewares);
-            labels = Self { enabled: labels.enabled.or(container.enabled), ..container };
+            labels = Self {
+                enabled: labels.enabled.or(container.enabled),
+                fallback_port: labels.fallback_port.or(container.fallback_port),
+                ..container
+            };
         } else {
             labels
                 .misplaced_routers
@@ -60,6 +68,9 @@ impl<'a> Labels<'a> {
             published.map(|port| port.target.get()).chain(labeled(EXPOSED_PORTS_LABEL)).collect();
         if ports.is_empty() {
             ports.extend(labeled(IMAGE_PORTS_LABEL));
+        }
+        if let Some(port) = labels.fallback_port.filter(|_| ports.len() != 1) {
+            ports = BTreeSet::from([port]);
         }
         Self { ports, is_extended, ..labels }
     }
@@ -77,6 +88,8 @@ impl<'a> Labels<'a> {
             } else {
                 if key.eq_ignore_ascii_case("enable") {
                     read.enabled = boolean(value);
+                } else if key.eq_ignore_ascii_case("port") {
+                    read.fallback_port = value.parse().ok();
                 }
                 let stream = strip_prefix(key, "tcp.routers.").or_else(|| strip_prefix(key, "udp.routers."));
                 read.stream_routers.extend(stream.and_then(|rest| rest.split('.').next()));
@@ -113,7 +126,8 @@ pub(super) fn local_name(reference: &str) -> &str {
     reference.strip_suffix("@swarm").or_else(|| reference.strip_suffix("@docker")).unwrap_or(reference)
 }
 
-fn strip_prefix<'a>(key: &'a str, prefix: &str) -> Option<&'a str> {
+/// Removes a prefix, ignoring case.
+pub(super) fn strip_prefix<'a>(key: &'a str, prefix: &str) -> Option<&'a str> {
     let (start, rest) = key.split_at_checked(prefix.len())?;
     start.eq_ignore_ascii_case(prefix).then_some(rest)
 }

@@ -8,10 +8,12 @@ mod labels;
 mod options;
 mod router;
 mod rule;
+mod shared;
 #[cfg(test)]
 mod tests;
 
 pub use labels::{EXPOSED_PORTS_LABEL, IMAGE_PORTS_LABEL, has_routers};
+pub use shared::{defines_middlewares, uses_shared_middleware};
 
 use crate::{
     convert::shown,
@@ -62,9 +64,25 @@ pub fn translate_with_zones(spec: &ServiceSpec) -> Translation {
     translate_labels(spec, Labels { has_zones: true, ..Labels::of(spec, true) })
 }
 
+/// Translates like [`translate`] or [`translate_with_zones`], with the middlewares of those `services` that are in the same stack.
+pub fn translate_in_stack<'a>(
+    spec: &'a ServiceSpec,
+    services: impl Iterator<Item = &'a ServiceSpec>,
+    has_zones: bool,
+) -> Translation {
+    let mut labels = Labels { has_zones, ..Labels::of(spec, true) };
+    shared::resolve(&mut labels, spec, services);
+    translate_labels(spec, labels)
+}
+
 /// Translates only the labels that feature level 12 supports. The routers that need more are skipped with `reason`.
 pub fn translate_basic(spec: &ServiceSpec, reason: &str) -> Translation {
-    let (basic, extended) = (translate_labels(spec, Labels::of(spec, false)), translate(spec));
+    limit_to_basic(spec, translate(spec), reason)
+}
+
+/// Translates like [`translate_basic`], given the service's full translation.
+pub fn limit_to_basic(spec: &ServiceSpec, extended: Translation, reason: &str) -> Translation {
+    let basic = translate_labels(spec, Labels::of(spec, false));
     let routers = |routes: &[Route]| -> BTreeSet<String> {
         routes.iter().filter_map(|route| route.traefik_router.clone()).collect()
     };

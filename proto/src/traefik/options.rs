@@ -13,6 +13,13 @@ const STICKY_COOKIE: &str = "shoal_sticky";
 /// Types of middlewares that never reject a request.
 const OPEN_MIDDLEWARES: [&str; 4] = ["compress", "redirectscheme", "retry", "stripprefix"];
 
+/// The reason for a middleware without a definition.
+const UNDEFINED: &str =
+    "it is not defined: define it on this service, or on one of the same stack that has traefik.enable=true";
+
+/// The reason for a middleware with conflicting definitions.
+const AMBIGUOUS: &str = "several services of the stack define it differently: keep one definition";
+
 /// The effect of a router's middlewares.
 #[derive(Default)]
 pub(super) struct Middlewares<'a> {
@@ -29,12 +36,11 @@ impl<'a> Middlewares<'a> {
     pub(super) fn read(router: &Options<'_>, labels: &Labels<'a>) -> Result<Self, String> {
         let mut middlewares = Self { is_extended: labels.is_extended, ..Self::default() };
         for name in middleware_names(router) {
-            let added =
-                match labels.middlewares.get(name) {
-                    Some(options) => options.iter().try_for_each(|(key, value)| middlewares.add(key, value)),
-                    None => Err("it is not defined in this service's labels: define it there, or remove it"
-                        .to_owned()),
-                };
+            let added = match labels.middlewares.get(name) {
+                Some(options) => options.iter().try_for_each(|(key, value)| middlewares.add(key, value)),
+                None if labels.ambiguous_middlewares.contains(name) => Err(AMBIGUOUS.to_owned()),
+                None => Err(UNDEFINED.to_owned()),
+            };
             added.map_err(|reason| format!("middleware `{}`: {reason}", shown(name)))?;
         }
         let route = &mut middlewares.route;
@@ -98,6 +104,14 @@ impl<'a> Middlewares<'a> {
             }
             // The cluster's trusted proxies decide that.
             ("forwardauth.trustforwardheader", Some(_)) => {
+                _ = self.route.forward_auth.get_or_insert_default()
+            }
+            // It bounds Traefik's buffer, and the proxies stream the body.
+            ("forwardauth.maxresponsebodysize", _) if value.parse::<i64>().is_ok() => {
+                _ = self.route.forward_auth.get_or_insert_default()
+            }
+            // The proxies forward all cookies of the auth service.
+            ("forwardauth.addauthcookiestoresponse", _) => {
                 _ = self.route.forward_auth.get_or_insert_default()
             }
             _ => {
@@ -202,6 +216,7 @@ pub(super) fn unsupported(key: &str) -> String {
     format!("`{}` or its value is not supported: remove it, or replace the labels with a route", shown(key))
 }
 
-fn middleware_names<'a>(router: &Options<'a>) -> BTreeSet<&'a str> {
+/// Returns the names of a router's middlewares.
+pub(super) fn middleware_names<'a>(router: &Options<'a>) -> BTreeSet<&'a str> {
     list(router.get("middlewares").copied().unwrap_or_default()).map(local_name).collect()
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    model::{RouteProtocol, ServiceMode},
+    model::{RouteProtocol, ServiceMode, stack::STACK_LABEL},
     testing::{HTPASSWD_LINE, near, seeded},
     wire,
 };
@@ -110,6 +110,8 @@ fn newer_middlewares_become_options_only_in_the_extended_translation() {
         "middlewares.small.compress=true",
         "middlewares.login.forwardAuth.address=http://auth/check?rd=https://a.test",
         "middlewares.login.forwardAuth.authResponseHeaders=X-User, X-Email",
+        "middlewares.login.forwardAuth.maxResponseBodySize=8192",
+        "middlewares.login.forwardAuth.addAuthCookiesToResponse=session",
         "middlewares.safe.headers.stsSeconds=600",
         "middlewares.safe.headers.stsPreload=true",
         "middlewares.safe.headers.frameDeny=true",
@@ -140,6 +142,38 @@ fn container_labels_count_unless_the_service_labels_have_routers() {
 }
 
 #[test]
+fn a_shared_middleware_needs_one_definition_in_the_same_stack() {
+    let member = |stack: &str, name: &str, labels: &[&str]| {
+        let mut spec = ServiceSpec { name: name.parse().unwrap(), ..service(labels) };
+        spec.labels.insert(STACK_LABEL.into(), stack.into());
+        spec
+    };
+    let outcome = |spec: &ServiceSpec, others: &[&ServiceSpec]| {
+        let Translation { routes, skipped } = translate_in_stack(spec, others.iter().copied(), false);
+        match routes.first() {
+            Some(route) => route.forward_auth.as_ref().unwrap().address(),
+            None => skipped[0].reason.clone(),
+        }
+    };
+    let one = "middlewares.login.forwardauth.address=http://one";
+    let two = "middlewares.login.forwardauth.address=http://two";
+    let used = "routers.shop.middlewares=login@docker";
+    let (mut web, mut auth) = (member("shop", "web", &[SHOP, used]), member("shop", "auth", &[one]));
+    assert_eq!(outcome(&web, &[&auth, &member("shop", "copy", &[one])]), "one:80/");
+    assert_eq!(outcome(&member("shop", "web", &[SHOP, used, two]), &[&auth]), "two:80/");
+    assert!(outcome(&web, &[&auth, &member("shop", "other", &[two])]).contains("differently"));
+
+    let job = ServiceSpec { mode: ServiceMode::GlobalJob, ..auth.clone() };
+    let mut disabled = auth.clone();
+    disabled.labels.remove("traefik.enable");
+    let (foreign, previous) = (member("blog", "auth", &[one]), member("shop", "web", &[one]));
+    assert!(outcome(&web, &[&job, &disabled, &foreign, &previous]).contains("not defined"));
+    web.labels.remove(STACK_LABEL);
+    auth.labels.remove(STACK_LABEL);
+    assert!(outcome(&web, &[&auth]).contains("not defined"));
+}
+
+#[test]
 fn a_wildcard_router_needs_a_zone_and_the_extended_translation() {
     let spec = service(&["routers.all.rule=Host(`*.example.com`)"]);
     let translations = [translate_basic(&spec, "opt in"), translate(&spec), translate_with_zones(&spec)];
@@ -163,6 +197,8 @@ fn a_router_that_cannot_be_translated_completely_is_skipped() {
         ("routers.shop.middlewares=login@file", "middleware `login@file`: it is not defined"),
         ("middlewares.m.forwardauth.address=https://login.test", "must name a service"),
         ("middlewares.m.forwardauth.trustforwardheader=true", "has no address"),
+        ("middlewares.m.forwardauth.maxresponsebodysize=8192", "has no address"),
+        ("middlewares.m.forwardauth.maxresponsebodysize=8k", "or its value is not supported"),
         ("middlewares.m.headers.allowedhosts=a.test", "middleware `m`: `headers.allowedhosts`"),
         ("middlewares.m.basicauth.users=me:password", "basic-auth: expected a bcrypt"),
         ("middlewares.m.basicauth.users=", "basic-auth: a user is required"),
@@ -287,4 +323,6 @@ fn the_only_port_of_the_image_is_the_default_unless_the_service_exposes_one() {
     assert_eq!(port(&[(IMAGE_PORTS_LABEL, "80/tcp")]), Some(80));
     assert_eq!(port(&[(IMAGE_PORTS_LABEL, "22/tcp,80/tcp")]), None);
     assert_eq!(port(&[(IMAGE_PORTS_LABEL, "22/tcp,80/tcp"), (EXPOSED_PORTS_LABEL, "81")]), Some(81));
+    assert_eq!(port(&[(EXPOSED_PORTS_LABEL, "9000,9443"), ("traefik.port", "9000")]), Some(9000));
+    assert_eq!(port(&[(EXPOSED_PORTS_LABEL, "81"), ("traefik.port", "9000")]), Some(81));
 }

@@ -177,7 +177,7 @@ fn update(
     };
     spec.task.container.image.clone_from(&found.reference);
     spec.task.platforms = platforms(&spec.task.platforms, &found.platforms);
-    let mut updated = requests::service::update(state, service, service.version, spec, now)?;
+    let mut updated = requests::service::update_keeping_routes(state, service, spec, now)?;
     for change in &mut updated.changes {
         if let Change::PutService(service) = change {
             let last = ImageUpdate { revision: service.revision.number, digest: digest.to_owned(), at: now };

@@ -24,11 +24,19 @@ use std::sync::Arc;
 pub(super) enum Claims {
     /// It does.
     Checked,
-    /// The service is a part of a stack, which checks them once all its services are changed.
+    /// The caller supplies the translated routes and checks new ones, as a stack does once all its services are changed.
     Deferred,
 }
 
 impl Claims {
+    /// Like [`resolved`], but keeps the translated routes if the caller supplies them.
+    pub fn resolved(self, state: &State, spec: ServiceSpec) -> Result<ServiceSpec, ServiceError> {
+        match self {
+            Claims::Checked => resolved(state, spec),
+            Claims::Deferred => servable(state, spec),
+        }
+    }
+
     /// Checks the change of a service, unless that is deferred.
     pub fn check(
         self,
@@ -45,10 +53,13 @@ impl Claims {
 
 /// Adds the routes of Traefik's labels to a user's spec, and checks that the cluster can serve it.
 pub(super) fn resolved(state: &State, spec: ServiceSpec) -> Result<ServiceSpec, ServiceError> {
+    servable(state, routes::with_label_routes(state, spec))
+}
+
+fn servable(state: &State, spec: ServiceSpec) -> Result<ServiceSpec, ServiceError> {
     if spec.task.edge {
         return Err(ServiceError::EdgeTask);
     }
-    let spec = routes::with_label_routes(state, spec);
     if !spec.routes.is_empty() {
         check_ingress_level(state.cluster().map_or(0, |cluster| cluster.feature_level))?;
         // A redirect needs it too, for the proxies' own ports.

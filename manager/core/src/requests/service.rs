@@ -295,7 +295,7 @@ pub(super) fn create_with(
     if state.service_named(&spec.name).is_some() {
         return Err(ServiceError::NameTaken(spec.name.to_string()));
     }
-    let spec = route::resolved(state, spec)?;
+    let spec = claims.resolved(state, spec)?;
     let mut spec = autoscale::settled(state, None, spec)?;
     client_data::resolve(state, None, &mut spec);
     check_budget(&spec)?;
@@ -326,6 +326,18 @@ pub fn update(
     update_to(state, service, version, autoscale::with_present_number(service, spec), Claims::Checked, now)
 }
 
+/// Updates a service on the leader's own behalf. Its labels are not translated again, because no user has authorized new routes.
+pub(crate) fn update_keeping_routes(
+    state: &State,
+    service: &Service,
+    spec: ServiceSpec,
+    now: Timestamp,
+) -> Result<Transaction, ServiceError> {
+    let spec =
+        ServiceSpec { routes: service.spec.routes.clone(), ..autoscale::with_present_number(service, spec) };
+    update_to(state, service, service.version, spec, Claims::Deferred, now)
+}
+
 /// Updates a service to a spec, including its replica count.
 pub(super) fn update_to(
     state: &State,
@@ -347,7 +359,7 @@ pub(super) fn update_to(
     if discriminant(&spec.mode) != discriminant(&service.spec.mode) {
         return Err(ServiceError::ModeChange(name()));
     }
-    let spec = cron::resumed(&service.spec, route::resolved(state, spec)?);
+    let spec = cron::resumed(&service.spec, claims.resolved(state, spec)?);
     let mut spec = autoscale::settled(state, Some(service), spec)?;
     volume_passwords::keep(&service.spec, &mut spec);
     client_data::resolve(state, Some(&service.spec), &mut spec);

@@ -435,8 +435,8 @@ impl Work {
         let subject = ErrorObject::new("service", &spec.name);
         let Some(present) = self.scratch.service_named(&spec.name).cloned() else {
             let id = *ids.services.get(&spec.name)?;
-            let made = service::create_with(&self.scratch, id, spec.clone(), Claims::Deferred, self.now);
-            let after = routes::with_label_routes(&self.scratch, spec.clone());
+            let after = routes::with_stack_label_routes(&self.scratch, stack_spec, spec.clone());
+            let made = service::create_with(&self.scratch, id, after.clone(), Claims::Deferred, self.now);
             let object = StackObject::Service { before: None, after: Some(Arc::new(after)) };
             return self.take_located(made, &subject).then(|| {
                 self.note(&spec.name, Action::Create, object);
@@ -448,8 +448,8 @@ impl Work {
              existing one");
             return None;
         }
-        let mut spec =
-            routes::with_label_routes(&self.scratch, stack_kept::kept(asked, former, &present.spec));
+        let kept = stack_kept::kept(asked, former, &present.spec);
+        let mut spec = routes::with_stack_label_routes(&self.scratch, stack_spec, kept);
         spec.client_data.clone_from(&present.spec.client_data);
         // Tasks replaced by force are not to be replaced again.
         spec.task.force_update = present.spec.task.force_update.wrapping_add(reruns.into());

@@ -7,6 +7,7 @@ use super::{
     forward_auth,
     secrets::newest_content,
     sites::{builtin_route, routes_on},
+    traefik,
 };
 use crate::{
     certificates,
@@ -19,6 +20,7 @@ use proto::{
         EdgeOptions, EdgeRoute, EdgeService, EdgeSite, EdgeSpec, HostPattern, PayloadKind, Route, RouteOwner,
         RouteTarget, RouteTls, Service, ServiceId, stack::stack_of,
     },
+    traefik::defines_middlewares,
 };
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
@@ -153,6 +155,14 @@ impl EdgeConfig {
                 hosts.extend(routes.map(|route| &route.host));
             }
         }
+        // A router may use the middlewares of another service.
+        if state
+            .services_since(before)
+            .any(|(was, is)| was.into_iter().chain(is).any(|it| defines_middlewares(&it.spec)))
+        {
+            let routes = state.services_with_routes().flat_map(|service| &service.spec.routes);
+            hosts.extend(routes.filter(|route| route.traefik_router.is_some()).map(|route| &route.host));
+        }
         // Any service may be that of a forward auth.
         if state.services_since(before).next().is_some() {
             let routes = state.services_with_routes().flat_map(|service| &service.spec.routes);
@@ -208,18 +218,7 @@ fn edge_service_of(service: &Service) -> Option<EdgeService> {
 }
 
 fn site(state: &State, host: &HostPattern) -> Option<EdgeSite> {
-    let of_service = |(service, route): (&Service, &Route)| EdgeRoute {
-        route: with_secret_users(state, route),
-        target: RouteTarget::Service(service.id),
-        auth: route
-            .forward_auth
-            .as_ref()
-            .and_then(|auth| forward_auth::resolve(state, &service.spec, auth).ok()),
-        owner: RouteOwner {
-            service: service.spec.name.to_string(),
-            stack: stack_of(&service.spec.labels).unwrap_or_default().to_owned(),
-        },
-    };
+    let of_service = |(service, route): (&Service, &Route)| edge_route(state, service, route);
     let mut routes: Vec<EdgeRoute> = match state.builtin_sites().find(|(_, site)| site.host == *host) {
         Some((server, site)) => {
             vec![EdgeRoute {
@@ -245,9 +244,24 @@ fn site(state: &State, host: &HostPattern) -> Option<EdgeSite> {
     })
 }
 
+fn edge_route(state: &State, service: &Service, stored: &Route) -> EdgeRoute {
+    let current = traefik::current(state, &service.spec, stored);
+    let auth = current.as_ref().and_then(|route| route.forward_auth.as_deref());
+    let auth = auth.and_then(|auth| forward_auth::resolve(state, &service.spec, auth).ok());
+    EdgeRoute {
+        // Omitting the route would hand its requests to one with a shorter path, which may be unprotected.
+        route: with_secret_users(state, current.unwrap_or_else(|| forward_auth::unavailable(stored))),
+        target: RouteTarget::Service(service.id),
+        auth,
+        owner: RouteOwner {
+            service: service.spec.name.to_string(),
+            stack: stack_of(&service.spec.labels).unwrap_or_default().to_owned(),
+        },
+    }
+}
+
 /// Adds the users of a route's htpasswd secret. Requests reject invalid content; if a race stores some, it admits nobody.
-fn with_secret_users(state: &State, route: &Route) -> Route {
-    let mut route = route.clone();
+fn with_secret_users(state: &State, mut route: Route) -> Route {
     if let Some(auth) = &mut route.basic_auth
         && let Some(content) = auth.secret.as_ref().and_then(|name| newest_content(state, name))
     {

@@ -1,7 +1,8 @@
 //! Resolves the service of a route's forward auth.
 
 use crate::state::State;
-use proto::model::{AuthBackend, ForwardAuth, Name, ServiceSpec, stack::stack_of};
+use proto::model::{AuthBackend, ForwardAuth, Name, Route, ServiceSpec, stack::stack_of};
+use std::num::NonZeroU16;
 
 /// Returns the auth service, or the reason why the route denies all requests.
 ///
@@ -27,4 +28,16 @@ pub(super) fn resolve(state: &State, owner: &ServiceSpec, auth: &ForwardAuth) ->
             service.spec.name, auth.port
         )),
     }
+}
+
+/// Returns a route with a placeholder for its auth service. Without an [`AuthBackend`], the proxies respond to it with 503.
+pub(super) fn unavailable(route: &Route) -> Route {
+    let auth = ForwardAuth {
+        stack: None,
+        service: "unavailable".to_owned(),
+        port: NonZeroU16::MIN,
+        path: "/".to_owned(),
+        headers: Default::default(),
+    };
+    Route { forward_auth: Some(Box::new(auth)), ..route.clone() }
 }

@@ -42,7 +42,7 @@ pub fn list(state: &State, user: Option<&User>, now: Timestamp) -> wire::ListRou
                 stack: stack_of(&service.spec.labels).unwrap_or_default().to_owned(),
                 ready_tasks: *ready.entry(service.id).or_insert_with(|| ready_tasks(state, service)),
                 idle: service.spec.idle().is_some() && service.replicas() == Some(0),
-                ..listed(route)
+                ..listed(traefik::current(state, &service.spec, route).as_ref().unwrap_or(route))
             });
         }
         for ((service, route), winner) in on_host.shadowed {
@@ -107,8 +107,14 @@ fn count_proxies(state: &State, counts: impl Fn(&Task) -> bool) -> u32 {
 /// Returns the routers in a service's labels that are not served, and its routes that lack their auth service.
 fn unserved(state: &State, service: &Service) -> Vec<wire::SkippedRouter> {
     let translation = traefik::translation(state, &service.spec);
-    // A service can be written concurrently with the transaction that turns the translation on.
-    let untranslated = translation.routes.iter().filter(|route| !service.spec.routes.contains(route));
+    let served: Vec<Route> = service
+        .spec
+        .routes
+        .iter()
+        .filter_map(|route| traefik::current(state, &service.spec, route))
+        .collect();
+    // A service can be written before its middlewares, or concurrently with the transaction that turns the translation on.
+    let untranslated = translation.routes.iter().filter(|route| !served.contains(route));
     let untranslated: BTreeSet<&String> =
         untranslated.filter_map(|route| route.traefik_router.as_ref()).collect();
     let stale = untranslated.into_iter().map(|router| {
@@ -120,7 +126,7 @@ fn unserved(state: &State, service: &Service) -> Vec<wire::SkippedRouter> {
     });
     let invalid =
         translation.skipped.iter().map(|it| skipped_router(service, it.router.clone(), it.reason.clone()));
-    let denied = service.spec.routes.iter().filter_map(|route| {
+    let denied = served.iter().filter_map(|route| {
         let reason = forward_auth::resolve(state, &service.spec, route.forward_auth.as_ref()?).err()?;
         Some(skipped_router(service, route.address(), reason))
     });

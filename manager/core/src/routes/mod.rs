@@ -21,4 +21,4 @@ pub(crate) use edge::{decide, has_eligible_node};
 pub use edge_dns::EdgeAddresses;
 pub use listing::{list, warnings};
 pub use secrets::{SecretUse, changed_secret_uses};
-pub(crate) use traefik::{translates_labels, with_label_routes};
+pub(crate) use traefik::{translates_labels, with_label_routes, with_stack_label_routes};

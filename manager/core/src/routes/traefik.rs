@@ -1,8 +1,10 @@
 //! Routes that are translated from Traefik's labels. They are stored in the spec, so everything else treats them like any route.
+//!
+//! A middleware of another service can change without an update of that spec, so the proxies get the [`current`] form of a route.
 
 use crate::state::State;
 use proto::{
-    model::{ServiceSpec, cluster::ROUTE_OPTIONS_LEVEL},
+    model::{Route, ServiceSpec, StackSpec, cluster::ROUTE_OPTIONS_LEVEL},
     traefik::{self, Translation},
 };
 
@@ -15,21 +17,53 @@ pub(crate) fn translates_labels(state: &State) -> bool {
 }
 
 /// Replaces a spec's translated routes with those that its labels and the cluster's setting call for.
-pub(crate) fn with_label_routes(state: &State, mut spec: ServiceSpec) -> ServiceSpec {
-    spec.routes.retain(|route| route.traefik_router.is_none());
+pub(crate) fn with_label_routes(state: &State, spec: ServiceSpec) -> ServiceSpec {
     let translated = translation(state, &spec).routes;
+    with_translated(spec, translated)
+}
+
+/// Like [`with_label_routes`], with the middlewares of a deployment. Its routes then depend neither on the order of its services, nor
+/// on middlewares that appear after it was authorized.
+pub(crate) fn with_stack_label_routes(state: &State, stack: &StackSpec, spec: ServiceSpec) -> ServiceSpec {
+    let translated = translation_among(state, &spec, stack.services.iter().map(|one| &one.spec)).routes;
+    with_translated(spec, translated)
+}
+
+fn with_translated(mut spec: ServiceSpec, translated: Vec<Route>) -> ServiceSpec {
+    spec.routes.retain(|route| route.traefik_router.is_none());
     spec.routes.extend(translated);
     spec
 }
 
-/// Translates a service's labels. An upgrade publishes nothing: a router that was skipped before it stays skipped.
+/// Returns a stored route with the current options of its shared middlewares; `None` if they no longer yield the route.
+pub(super) fn current(state: &State, spec: &ServiceSpec, route: &Route) -> Option<Route> {
+    if !route.traefik_router.as_ref().is_some_and(|router| traefik::uses_shared_middleware(spec, router)) {
+        return Some(route.clone());
+    }
+    translation(state, spec).routes.into_iter().find(|it| {
+        (&it.traefik_router, &it.host, &it.path, it.exact_path)
+            == (&route.traefik_router, &route.host, &route.path, route.exact_path)
+    })
+}
+
+/// Translates a service's labels, with the middlewares that its stack has now.
 pub(super) fn translation(state: &State, spec: &ServiceSpec) -> Translation {
+    translation_among(state, spec, state.services().filter(|it| !it.removing).map(|it| &*it.spec))
+}
+
+/// Translates a service's labels. One that predates [`ROUTE_OPTIONS_LEVEL`] keeps the older rules until it opts in.
+fn translation_among<'a>(
+    state: &State,
+    spec: &'a ServiceSpec,
+    services: impl Iterator<Item = &'a ServiceSpec>,
+) -> Translation {
     let Some(cluster) = state.cluster().filter(|_| translates_labels(state)) else {
         return Translation::default();
     };
+    let extended = traefik::translate_in_stack(spec, services, !cluster.dns.zones.is_empty());
     if cluster.feature_level < ROUTE_OPTIONS_LEVEL {
         let reason = format!("it needs feature level {ROUTE_OPTIONS_LEVEL}: upgrade all managers first");
-        return traefik::translate_basic(spec, &reason);
+        return traefik::limit_to_basic(spec, extended, &reason);
     }
     let created_at = state.service_named(&spec.name).map(|service| service.created_at);
     let is_older =
@@ -38,15 +72,16 @@ pub(super) fn translation(state: &State, spec: &ServiceSpec) -> Translation {
         let reason = format!(
             "its labels were not supported when the service was created: to publish it, add the service label {OPT_IN_LABEL}=true"
         );
-        return traefik::translate_basic(spec, &reason);
+        return traefik::limit_to_basic(spec, extended, &reason);
     }
-    if cluster.dns.zones.is_empty() { traefik::translate(spec) } else { traefik::translate_with_zones(spec) }
+    extended
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
+        requests::service::update_keeping_routes,
         routes::warnings,
         testing::{TestHarness, node, service},
     };
@@ -64,6 +99,27 @@ mod tests {
         ];
         spec.labels.extend(labels.map(|(key, value)| (format!("traefik.{key}"), value.to_owned())));
         spec
+    }
+
+    #[test]
+    fn a_later_middleware_publishes_a_router_only_with_an_update_by_a_user() {
+        const SMALL: &str = "traefik.http.middlewares.small.compress";
+        let mut harness = TestHarness::new();
+        harness.create(service("first").route("first.test", 80));
+        harness.edit_cluster(|cluster| cluster.spec.edge.traefik_labels = true);
+        let id = harness.create(service("web").of_stack("shop"));
+        harness.update(id, |spec| {
+            spec.labels.extend(compressed("web").labels.into_iter().filter(|(key, _)| key != SMALL))
+        });
+        harness
+            .create(service("rules").of_stack("shop").label("traefik.enable", "true").label(SMALL, "true"));
+        let web = harness.service(id);
+        let automatic =
+            update_keeping_routes(&harness.state, &web, ServiceSpec::clone(&web.spec), harness.now);
+        harness.apply(&automatic.unwrap());
+        assert!(!harness.service(id).spec.is_routed());
+        harness.update(id, |spec| spec.task.force_update += 1);
+        assert!(harness.service(id).spec.routes[0].compress);
     }
 
     #[test]

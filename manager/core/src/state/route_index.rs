@@ -1,7 +1,10 @@
 //! Index of the services that have routes, by host.
 
 use super::{Map, Set, State};
-use proto::model::{BuiltinServer, BuiltinSite, HostPattern, Service, ServiceId};
+use proto::{
+    model::{BuiltinServer, BuiltinSite, HostPattern, Service, ServiceId},
+    traefik::defines_middlewares,
+};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The services with routes, except those that are being removed.
@@ -50,6 +53,9 @@ impl State {
 
     /// Updates the index for a service that is created, replaced or deleted.
     pub(super) fn index_routes(&mut self, before: Option<&Service>, after: Option<&Service>) {
+        if before.into_iter().chain(after).any(|service| defines_middlewares(&service.spec)) {
+            self.touch_sites();
+        }
         let [before, after] = [before, after].map(|service| service.filter(|it| has_recent_routes(it)));
         let Some(id) = before.or(after).map(|service| service.id) else { return };
         self.touch_sites();

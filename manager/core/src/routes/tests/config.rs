@@ -3,9 +3,10 @@
 use super::{harness, serve_registry};
 use crate::{
     certificates::testing::issued_record,
-    routes::{EdgeConfig, EdgeDelta},
+    requests::stack::Action,
+    routes::{EdgeConfig, EdgeDelta, list},
     state::Change,
-    testing::{TestHarness, route, service},
+    testing::{TestHarness, route, service, stack},
 };
 use proto::{
     model::{BasicAuth, BuiltinServer, Roll, Route, RouteTarget, RouteTls},
@@ -77,6 +78,43 @@ fn a_site_follows_its_certificate_and_its_secrets() {
 }
 
 #[test]
+fn a_route_follows_a_shared_middleware_and_admits_nothing_without_it() {
+    const RANGE: &str = "traefik.http.middlewares.office.ipallowlist.sourcerange";
+    let (mut harness, mut config) = (harness(), EdgeConfig::default());
+    harness.create(service("first").route("first.test", 80));
+    harness.edit_cluster(|cluster| cluster.spec.edge.traefik_labels = true);
+    advance(&mut config, &harness);
+    let web = service("web")
+        .label("traefik.enable", "true")
+        .label("traefik.port", "80")
+        .label("traefik.http.routers.web.rule", "Host(`shop.test`)")
+        .label("traefik.http.routers.web.middlewares", "office@docker");
+    // The definition comes last, and its service has no route.
+    let rules = service("rules").label("traefik.enable", "true").label(RANGE, "10.0.0.0/8");
+    let shop = stack("shop").service(web).service(rules);
+    harness.deploy(shop.clone(), false).unwrap();
+    assert!(harness.deploy(shop, false).unwrap().iter().all(|(_, action)| *action == Action::None));
+    assert_eq!(
+        advance(&mut config, &harness).put_sites[0].routes[0].route.allow[0].to_string(),
+        "10.0.0.0/8"
+    );
+
+    let rules = harness.state.service_named(&"rules".parse().unwrap()).unwrap().id;
+    harness.update(rules, |spec| _ = spec.labels.insert(RANGE.into(), "10.1.0.0/16".into()));
+    assert_eq!(
+        advance(&mut config, &harness).put_sites[0].routes[0].route.allow[0].to_string(),
+        "10.1.0.0/16"
+    );
+    assert!(list(&harness.state, None, harness.now).skipped.is_empty());
+
+    harness.remove(rules);
+    let delta = advance(&mut config, &harness);
+    let closed = &delta.put_sites[0].routes[0];
+    assert!(closed.route.forward_auth.is_some() && closed.auth.is_none());
+    assert!(list(&harness.state, None, harness.now).skipped[0].reason.contains("not defined"));
+}
+
+#[test]
 fn the_settings_add_the_registry_and_the_options() {
     let (mut harness, mut config) = (harness(), EdgeConfig::default());
     serve_registry(&mut harness, "images.test", RouteTls::Internal);
@@ -106,7 +144,7 @@ fn forward_auth_follows_a_routed_service_of_its_own_stack() {
     let mut resolved = |harness: &TestHarness| {
         config = config.next(&harness.state);
         let auth = config.sites().find(|site| site.host.as_str() == "shop.test").unwrap().routes[0].auth;
-        assert_eq!(crate::routes::list(&harness.state, None, harness.now).skipped.is_empty(), auth.is_some());
+        assert_eq!(list(&harness.state, None, harness.now).skipped.is_empty(), auth.is_some());
         auth.map(|auth| auth.service)
     };
     harness.create(service("auth").route("other.test", 4180));
