@@ -8,4 +8,5 @@ pub mod catalog_collection;
 pub mod certificates;
 pub mod project_archives;
 pub mod releases;
+mod volume_operations;
 pub mod volumes;
