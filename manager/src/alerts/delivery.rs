@@ -3,12 +3,15 @@
 use super::{Heartbeats, send::send, store::AlertStore};
 use crate::clock::Clock;
 use manager_core::{
-    alerts::{Timing, record_attempt},
+    alerts::{Timing, record_attempt, record_partial_delivery},
     state::State,
 };
-use proto::model::alert::{ChannelKind, ChannelSpec};
+use proto::model::alert::{ChannelKind, ChannelSpec, Notification};
 use std::sync::Arc;
-use tokio::time::sleep;
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
@@ -57,18 +60,31 @@ impl Deliveries {
 /// Sends a channel's messages in order, until none is left or the leadership ends.
 async fn drain(store: AlertStore, spec: Arc<ChannelSpec>, timing: Timing) {
     let (mut retries, mut rejections) = (0, 0);
+    let mut deferred = JoinSet::new();
     loop {
         let next =
             store.current().await.ok().and_then(|it| it.alerts().channel(&spec)?.outbox.front().cloned());
-        let Some(message) = next else { return };
+        let Some(message) = next else {
+            match timeout(timing.evaluation(), deferred.join_next()).await {
+                Ok(None) => return,
+                _ => continue,
+            }
+        };
         let failure = send(&spec, &message).await.err();
         rejections += u32::from(failure.as_ref().is_some_and(|error| error.is_permanent));
-        let dequeue = (failure.is_none() || rejections >= REJECTIONS_MAX).then_some(message.id.as_str());
+        let is_partial = failure.as_ref().is_some_and(|error| error.is_partial());
+        let dequeue =
+            (failure.is_none() || is_partial || rejections >= REJECTIONS_MAX).then_some(message.id.as_str());
         let (cause, at) = (failure.as_ref().map_or("", |error| error.cause.as_str()), Clock::wall());
+        let mut record = |state: &State| {
+            if is_partial {
+                record_partial_delivery(state, &spec, &message.id, cause, at)
+            } else {
+                record_attempt(state, &spec, dequeue, cause, at)
+            }
+        };
         // A delivery that is not recorded would be repeated.
-        while let Err(error) =
-            store.commit(&mut |state| record_attempt(state, &spec, dequeue, cause, at)).await
-        {
+        while let Err(error) = store.commit(&mut record).await {
             warn!(channel = %spec.name, %error, "cannot record the delivery of an alert");
             sleep(timing.evaluation()).await;
         }
@@ -77,6 +93,13 @@ async fn drain(store: AlertStore, spec: Arc<ChannelSpec>, timing: Timing) {
         }
         match &failure {
             None => info!(channel = %spec.name, id = %message.id, "alert delivered"),
+            Some(error) if is_partial => {
+                warn!(channel = %spec.name, id = %message.id, %error, "alert delivered to only some recipients");
+                if !error.is_permanent {
+                    let to = error.remaining_recipients.clone();
+                    deferred.spawn(retry_deferred(store.clone(), spec.clone(), message.clone(), to, timing));
+                }
+            }
             Some(error) => {
                 warn!(channel = %spec.name, %error, dropped = dequeue.is_some(), "cannot deliver an alert");
                 sleep(timing.retry(retries).max(error.retry_after.unwrap_or_default())).await;
@@ -86,19 +109,47 @@ async fn drain(store: AlertStore, spec: Arc<ChannelSpec>, timing: Timing) {
     }
 }
 
+/// Retries a mail for the recipients that lack it. It has left the outbox, so that a full mailbox delays no later alert, and a
+/// new leader sends no duplicate to the others.
+async fn retry_deferred(
+    store: AlertStore,
+    spec: Arc<ChannelSpec>,
+    message: Arc<Notification>,
+    to: Vec<String>,
+    timing: Timing,
+) {
+    let mut remaining = ChannelSpec { to, ..ChannelSpec::clone(&spec) };
+    for retries in 0..REJECTIONS_MAX {
+        sleep(timing.retry(retries)).await;
+        let failure = send(&remaining, &message).await.err();
+        let (cause, at) = (failure.as_ref().map_or("", |error| error.cause.as_str()), Clock::wall());
+        if let Err(error) = store.commit(&mut |state| record_attempt(state, &spec, None, cause, at)).await {
+            warn!(channel = %spec.name, %error, "cannot record the delivery of an alert");
+        }
+        let Some(error) = failure else { return };
+        if error.is_partial() {
+            remaining.to = error.remaining_recipients;
+        }
+        if error.is_permanent {
+            break;
+        }
+    }
+    warn!(channel = %spec.name, id = %message.id, to = ?remaining.to, "alert dropped for some recipients");
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::alerts::{
         send::tests::{
             channel,
-            mock::{Mock, Security},
+            mock::{ALWAYS_ACCEPTED, Mock, Security},
             problem,
         },
         store::LocalState,
     };
     use manager_core::{alerts::list, state::records::alerts::AlertChange, testing::TestHarness};
-    use proto::{model::alert::Notification, wire::AlertChannel};
+    use proto::wire::AlertChannel;
     use std::time::Duration;
 
     /// Delivers without backoff.
@@ -116,8 +167,12 @@ mod tests {
         /// Adds a channel with queued messages, and returns its receiver.
         async fn add(&mut self, name: &str, kind: ChannelKind, message_ids: &[&str]) -> Mock {
             let mock = Mock::bind(Security::Off).await;
-            let url = format!("http://{}/hook", mock.addr);
-            let spec = Arc::new(ChannelSpec { name: name.parse().unwrap(), ..channel(kind, &url) });
+            let url = match kind {
+                ChannelKind::Smtp => format!("smtp://{}?tls=off", mock.addr),
+                _ => format!("http://{}/hook", mock.addr),
+            };
+            let to = vec!["eve@example.com".to_owned(), ALWAYS_ACCEPTED.to_owned()];
+            let spec = Arc::new(ChannelSpec { name: name.parse().unwrap(), to, ..channel(kind, &url) });
             let mut changes = vec![AlertChange::AddChannel(spec.clone())];
             for &id in message_ids {
                 let message = Notification { id: id.to_owned(), ..problem("web") };
@@ -186,6 +241,39 @@ mod tests {
         assert_eq!(sender.update(None), 2);
         sender.state.change(&mut |_| vec![AlertChange::RemoveChannel("limited".parse().unwrap())]);
         assert_eq!(sender.update(None), 1);
+    }
+
+    /// Serves one SMTP session. Returns the number of recipients, and the ID of the mail if one was sent.
+    async fn receive_mail(mock: &Mock, reply: &str) -> (usize, Option<char>) {
+        let lines = mock.smtp(reply).await;
+        let id = lines.iter().find_map(|line| line.strip_prefix("Message-ID: <")?.chars().next());
+        (lines.iter().filter(|line| line.starts_with("RCPT")).count(), id)
+    }
+
+    #[tokio::test]
+    async fn a_closed_mailbox_is_reported_and_the_others_get_each_mail_once() {
+        let mut sender = Sender::new();
+        let mock = sender.add("ops", ChannelKind::Smtp, &["a", "b"]).await;
+        for id in ['a', 'b'] {
+            assert_eq!(receive_mail(&mock, "550 unknown").await, (2, Some(id)));
+        }
+        sender.finish_last_channel().await;
+        let AlertChannel { queued, dropped, error, .. } = sender.listed("ops");
+        assert_eq!((queued, dropped, mock.has_pending_connection()), (0, 0, false));
+        assert!(error.contains("1 of 2") && error.contains("eve@example.com with 550"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_deferred_recipient_is_retried_alone_and_outside_the_queue() {
+        let mut sender = Sender::new();
+        let mock = sender.add("ops", ChannelKind::Smtp, &["a"]).await;
+        assert_eq!(receive_mail(&mock, "450 later").await, (2, Some('a')));
+        assert_eq!(receive_mail(&mock, "450 later").await, (1, None));
+        let deferred = sender.listed("ops");
+        assert_eq!((deferred.queued, deferred.error.is_empty()), (0, false));
+        assert_eq!(receive_mail(&mock, "250 ok").await, (1, Some('a')));
+        sender.finish_last_channel().await;
+        assert_eq!(sender.listed("ops").error, "");
     }
 
     #[tokio::test]

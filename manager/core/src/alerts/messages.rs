@@ -86,6 +86,18 @@ pub fn record_attempt(
     vec![AlertChange::RecordAttempt { channel, dequeue, error: error.to_owned(), at }]
 }
 
+/// Records that only some recipients got a message. It counts as delivered, and the channel shows the error.
+pub fn record_partial_delivery(
+    state: &State,
+    spec: &ChannelSpec,
+    id: &str,
+    error: &str,
+    at: Timestamp,
+) -> Vec<AlertChange> {
+    // The second change finds the message dequeued, and so does not count it as dropped.
+    ["", error].into_iter().flat_map(|error| record_attempt(state, spec, Some(id), error, at)).collect()
+}
+
 fn subject_of(channel: &ChannelSpec) -> String {
     format!("channel/{}", channel.name)
 }

@@ -19,7 +19,7 @@ mod timing;
 mod tracker;
 
 pub use listing::{describe_channel, list};
-pub use messages::{record_attempt, test_message};
+pub use messages::{record_attempt, record_partial_delivery, test_message};
 pub use quorum::{checkpoint, quorum_incident};
 pub use requests::{AlertError, create_channel, find_channel, set_thresholds, thresholds};
 pub use silences::silence;

@@ -16,15 +16,31 @@ pub struct DeliveryError {
     pub retry_after: Option<Duration>,
     /// Whether the same message will fail again until the channel or the receiver is changed.
     pub is_permanent: bool,
+    /// The recipients that lack a mail which the others got. Empty unless the delivery was partial.
+    pub remaining_recipients: Vec<String>,
 }
 
 impl DeliveryError {
+    /// Returns whether some recipients got the message.
+    pub fn is_partial(&self) -> bool {
+        !self.remaining_recipients.is_empty()
+    }
+
     pub(super) fn transient(cause: impl AsRef<str>) -> Self {
-        Self { cause: line(cause.as_ref(), CAUSE_BYTES_MAX), retry_after: None, is_permanent: false }
+        Self {
+            cause: line(cause.as_ref(), CAUSE_BYTES_MAX),
+            retry_after: None,
+            is_permanent: false,
+            remaining_recipients: Vec::new(),
+        }
     }
 
     pub(super) fn permanent(cause: impl AsRef<str>) -> Self {
         Self { is_permanent: true, ..Self::transient(cause) }
+    }
+
+    pub(super) fn timeout(limit: Duration, advice: &str) -> Self {
+        Self::transient(format!("no response within {limit:?}: {advice}"))
     }
 
     pub(super) fn url(advice: &str) -> Self {

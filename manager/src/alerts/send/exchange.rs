@@ -54,6 +54,7 @@ async fn rejection(kind: ChannelKind, response: Response) -> DeliveryError {
         cause: format!("the receiver responded with {status}{advice}"),
         retry_after: delay.map(|delay| delay.min(RETRY_AFTER_MAX)),
         is_permanent,
+        remaining_recipients: Vec::new(),
     }
 }
 

@@ -1,99 +1,54 @@
-//! Sends a notification over SMTP.
+//! Sends a notification as a mail to each recipient that the server accepts.
 
-use super::{DeliveryError, text::Text};
+use super::{
+    DeliveryError,
+    smtp::{self, SCHEME_ADVICE, Server},
+    text::Text,
+};
 use crate::clock::system_time;
 use lettre::{
-    AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor,
+    Message,
     message::{
         Mailbox,
         header::{ContentType, HeaderName, HeaderValue},
     },
-    transport::smtp::{
-        self,
-        authentication::Credentials,
-        client::{Certificate, Tls, TlsParameters},
-    },
 };
-use percent_encoding::percent_decode_str;
 use proto::model::alert::{ChannelSpec, Notification};
 use reqwest::Url;
+use std::time::Duration;
+use tokio::time::timeout;
 
 const TEXT_BYTES_MAX: usize = 64 << 10;
+/// The wait for the reply to the data. A server may deliver before it replies, so an early retry would send a duplicate
+/// (RFC 5321, 4.5.3.2.6).
+const DATA_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// A parsed `smtp://` or `smtps://` URL.
-pub(super) struct Server {
-    host: String,
-    port: u16,
-    security: Security,
-    credentials: Option<Credentials>,
-}
-
-#[derive(PartialEq)]
-enum Security {
-    Implicit,
-    StartTls,
-    Off,
-}
-
-impl Server {
-    pub(super) fn parse(url: &Url) -> Result<Self, DeliveryError> {
-        let invalid =
-            || DeliveryError::url("use smtps://HOST, smtp://HOST for STARTTLS, or smtp://HOST?tls=off");
-        let (security, default_port) = match (url.scheme(), url.query()) {
-            _ if url.path().len() > 1 || url.fragment().is_some() => return Err(invalid()),
-            ("smtps", None) => (Security::Implicit, 465),
-            ("smtp", None) => (Security::StartTls, 587),
-            ("smtp", Some("tls=off")) => (Security::Off, 25),
-            _ => return Err(invalid()),
-        };
-        let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let credentials = match (url.username(), url.password()) {
-            ("", None) => None,
-            ("", Some(_)) | (_, None) => return Err(DeliveryError::url("specify both USER and PASSWORD")),
-            _ if security == Security::Off => {
-                return Err(DeliveryError::url("a password needs TLS, so remove it or tls=off"));
-            }
-            (user, Some(password)) => Some(Credentials::new(decode(user), decode(password))),
-        };
-        let host = url.host_str().ok_or_else(invalid)?.trim_matches(['[', ']']).to_owned();
-        Ok(Self { host, port: url.port().unwrap_or(default_port), security, credentials })
-    }
-
-    pub(super) fn has_tls(&self) -> bool {
-        self.security != Security::Off
-    }
-
-    /// Reads the system's roots from the disk.
-    fn transport(self, ca_pem: &str) -> Result<AsyncSmtpTransport<Tokio1Executor>, smtp::Error> {
-        let mut parameters = TlsParameters::builder(self.host.clone());
-        if !ca_pem.is_empty() {
-            parameters = parameters.add_root_certificate(Certificate::from_pem(ca_pem.as_bytes())?);
-        }
-        let tls = match self.security {
-            Security::Implicit => Tls::Wrapper(parameters.build_rustls()?),
-            Security::StartTls => Tls::Required(parameters.build_rustls()?),
-            Security::Off => Tls::None,
-        };
-        let mut builder =
-            AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(self.host).port(self.port).tls(tls);
-        if let Some(credentials) = self.credentials {
-            builder = builder.credentials(credentials);
-        }
-        Ok(builder.build())
-    }
-}
-
+/// Makes one attempt. `step_timeout` limits the handshake, and then the envelope.
 pub(super) async fn send(
+    step_timeout: Duration,
     channel: &ChannelSpec,
     url: &Url,
     notification: &Notification,
 ) -> Result<(), DeliveryError> {
-    let (server, ca_pem) = (Server::parse(url)?, channel.ca_pem.clone());
-    let mail = compose(channel, notification)?;
-    let built = tokio::task::spawn_blocking(move || server.transport(&ca_pem)).await;
-    let transport = built.map_err(|error| DeliveryError::connection(&error))?.map_err(classify)?;
-    transport.send(mail).await.map_err(classify)?;
-    Ok(())
+    let (server, (from, to)) = (Server::parse(url)?, envelope(channel)?);
+    let data = compose(channel, notification)?.formatted();
+    let mut session =
+        timeout(step_timeout, server.connect(channel.ca_pem.clone())).await.map_err(|_| {
+            DeliveryError::timeout(
+                step_timeout,
+                &format!("check that the managers can reach the mail server; {SCHEME_ADVICE}"),
+            )
+        })??;
+    let stalled = |limit| DeliveryError::timeout(limit, "see the mail server's log");
+    let codes = timeout(step_timeout, session.send_envelope(&from, &to))
+        .await
+        .map_err(|_| stalled(step_timeout))??;
+    if codes.contains(&None) {
+        timeout(DATA_TIMEOUT, session.send_data(&data)).await.map_err(|_| stalled(DATA_TIMEOUT))??;
+    }
+    session.quit().await;
+    let rejected = Vec::from_iter(channel.to.iter().zip(codes).filter_map(|(to, code)| Some((to, code?))));
+    rejection(&channel.to, &rejected).map_or(Ok(()), Err)
 }
 
 /// Parses the sender and the recipients.
@@ -131,21 +86,20 @@ fn compose(channel: &ChannelSpec, notification: &Notification) -> Result<Message
     built.map_err(|error| DeliveryError::permanent(format!("cannot compose the mail: {error}")))
 }
 
-/// Omits the text of the server's reply, which can quote the credentials.
-fn classify(error: smtp::Error) -> DeliveryError {
-    match error.status().map(u16::from) {
-        Some(code) => {
-            let advice = match code {
-                530..=539 => "check the channel's credentials",
-                550..=559 => "check --from and --to, and that the server relays for them",
-                _ => "see its log",
-            };
-            let cause = format!("the mail server responded with {code}: {advice}");
-            DeliveryError { cause, retry_after: None, is_permanent: error.is_permanent() }
-        }
-        None if error.is_response() => {
-            DeliveryError::transient("the response is not valid SMTP: check the channel's scheme and port")
-        }
-        None => DeliveryError::connection(&error),
-    }
+/// Describes the recipients that the server rejected, each with its reply code. Returns `None` if there are none.
+fn rejection(recipients: &[String], rejected: &[(&String, u16)]) -> Option<DeliveryError> {
+    let advice = smtp::advice(rejected.first()?.1);
+    let list = Vec::from_iter(rejected.iter().map(|(to, code)| format!("{to} with {code}"))).join(", ");
+    let cause = format!("the mail server rejected {list}: {advice}");
+    let error = match recipients.len() - rejected.len() {
+        0 => DeliveryError::transient(cause),
+        accepted => DeliveryError {
+            remaining_recipients: rejected.iter().map(|&(to, _)| to.clone()).collect(),
+            ..DeliveryError::transient(format!(
+                "sent to {accepted} of {} recipients; {cause}",
+                recipients.len()
+            ))
+        },
+    };
+    Some(DeliveryError { is_permanent: rejected.iter().all(|&(_, code)| code >= 500), ..error })
 }

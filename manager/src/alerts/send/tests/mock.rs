@@ -9,6 +9,9 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
+/// A recipient that the mail server never rejects.
+pub const ALWAYS_ACCEPTED: &str = "oncall@example.com";
+
 trait Io: AsyncRead + AsyncWrite + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Unpin> Io for T {}
 type Stream = BufReader<Box<dyn Io>>;
@@ -72,6 +75,13 @@ impl Mock {
         self.listener.accept().now_or_never().is_some()
     }
 
+    /// Sends an SMTP greeting, and reads until the client disconnects.
+    pub async fn greet(&self) {
+        let mut stream = self.accept().await.unwrap();
+        write(&mut stream, "220 mock\r\n").await;
+        let _ = stream.read_to_end(&mut Vec::new()).await;
+    }
+
     /// Returns the client's lines.
     pub async fn smtp(&self, recipient_reply: &str) -> Vec<String> {
         let mut stream = self.accept().await.unwrap();
@@ -87,7 +97,7 @@ impl Mock {
                 "EHLO" => "250-mock\r\n250 AUTH PLAIN",
                 "STARTTLS" => "220 ready",
                 "AUTH" => "235 ok",
-                "RCPT" => recipient_reply,
+                "RCPT" if !line.contains(ALWAYS_ACCEPTED) => recipient_reply,
                 "DATA" => "354 continue",
                 "QUIT" => "221 bye",
                 _ => "250 ok",

@@ -185,7 +185,19 @@ async fn a_receiver_that_never_responds_is_a_transient_failure() {
         let channel = channel(kind, &format!("{scheme}://{}", mock.addr));
         let error = send_within(Duration::from_millis(50), channel, problem("web")).await.unwrap_err();
         assert!(!error.is_permanent && error.cause.starts_with("no response"), "{error}");
+        // A port with implicit TLS sends no greeting.
+        assert_eq!(error.cause.contains("use smtps://"), kind == Smtp, "{error}");
     }
+}
+
+#[tokio::test]
+async fn implicit_tls_on_a_starttls_port_names_the_right_scheme() {
+    let mock = Mock::bind(Security::StartTls).await;
+    let channel =
+        ChannelSpec { ca_pem: mock.ca_pem.clone(), ..channel(Smtp, &format!("smtps://{}", mock.addr)) };
+    let (outcome, ()) = tokio::join!(send_within(DEADLINE, channel, problem("web")), mock.greet());
+    let error = outcome.unwrap_err();
+    assert!(error.cause.contains("smtp:// for STARTTLS"), "{error}");
 }
 
 #[tokio::test]
