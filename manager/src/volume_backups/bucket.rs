@@ -114,6 +114,7 @@ impl Bucket {
             }
             None => {}
         }
+        let target = target.map(|target| store.latest().backups().inherit_verify_limit(target));
         self.commit_with_backup(store, vec![BackupChange::SetTarget { target, at: Clock::wall() }]).await
     }
 

@@ -43,7 +43,7 @@ pub enum TargetCommand {
 #[derive(Debug, Args)]
 pub struct TargetSetArgs {
     /// Download about this much of the volumes' snapshots a day to check them, such as 1G; 0 checks only their structure
-    /// [default: a seventh]
+    /// [default: the current limit, or a seventh]
     #[arg(long, value_name = "BYTES", value_parser = proto::byte_size::parse)]
     pub verify_limit: Option<u64>,
     /// Bucket options.

@@ -86,6 +86,9 @@ async fn show(session: &Session) -> Result<(), CliError> {
     session
         .printer
         .line(&format!("URL: {}\nAccess: {access}\nCluster state copied: {copied}", status.target_url))?;
+    if let Some(limit) = status.verify_limit_bytes {
+        session.printer.line(&format!("Verify limit: {} a day", proto::byte_size::format(limit)))?;
+    }
     if !status.cluster_backup_error.is_empty() {
         session.printer.line(&format!("Error: {}", status.cluster_backup_error))?;
     }

@@ -52,8 +52,9 @@ pub struct Recovery {
 /// Puts a state in standby. This precedes the start of its manager, which therefore never has the addresses of removed nodes.
 /// Returns warnings.
 pub fn prepare(state: &mut State, recovery: &Recovery, now: Timestamp) -> Result<Vec<String>, Refusal> {
+    let target = state.backups().inherit_verify_limit(recovery.target.clone());
     state.apply(&transaction(vec![
-        BackupChange::SetTarget { target: Some(recovery.target.clone()), at: now },
+        BackupChange::SetTarget { target: Some(target), at: now },
         BackupChange::SetClusterCopy(ClusterCopy { at: Some(recovery.copied_at), error: None }),
         BackupChange::SetStandby(true),
         BackupChange::HoldServices(recovery.hold),

@@ -93,6 +93,7 @@ pub fn list(
         left_behind: left_behind.map(|copy| of_copy(state, copy, None, false, now)).collect(),
         default_policy: backups.default_policy.as_ref().map(|it| (&it.policy).into()),
         target_url: backups.target.as_ref().map(|it| it.url.clone()).unwrap_or_default(),
+        verify_limit_bytes: backups.target.as_ref().and_then(|it| it.verify_limit_bytes),
         is_standby: backups.is_standby,
         holds_services: backups.holds_services,
         writable_binds,

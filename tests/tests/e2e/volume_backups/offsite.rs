@@ -28,11 +28,13 @@ fn either_copy_replaces_the_other_and_users_reach_only_their_own() -> Result<()>
 
     failed(bucket.run(&cluster, "target set", WRITER, "mistyped")?, "access denied")?;
     let good = app.snapshot()?;
+    succeeded(&cluster, bucket.run(&cluster, "target set --verify-limit 1G", WRITER, SECRET)?)?;
     succeeded(&cluster, bucket.run(&cluster, "target set", WRITER, SECRET)?)?;
     // The copy below shows that the rejected credentials were not stored.
     failed(bucket.run(&cluster, "target set", READER, SECRET)?, "access denied")?;
     let shown = printed(&cluster, "swarm backup target show")?;
     ensure!(shown.contains(&bucket.url) && !shown.contains(SECRET), "{shown}");
+    ensure!(shown.contains("Verify limit: 1 GiB a day"), "{shown}");
     cluster.wait_until("the earlier snapshot follows the new bucket", 3 * SOON, || {
         Ok(newest(&cluster, "app_data", "Copies")? == "m1, bucket")
     })?;

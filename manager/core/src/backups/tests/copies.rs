@@ -183,6 +183,17 @@ fn the_daily_check_reads_all_of_a_bucket_in_turn_and_stays_within_its_limit() {
 }
 
 #[test]
+fn the_verify_limit_stays_until_another_is_set() {
+    let limited = |verify_limit_bytes| proto::model::BackupTarget { verify_limit_bytes, ..target() };
+    let backups = crate::state::records::backups::VolumeBackups {
+        target: Some(limited(Some(5))),
+        ..Default::default()
+    };
+    let inherited = [None, Some(0)].map(|new| backups.inherit_verify_limit(limited(new)).verify_limit_bytes);
+    assert_eq!(inherited, [Some(5), Some(0)]);
+}
+
+#[test]
 fn a_drain_waits_for_one_retry_of_a_failed_copy() {
     let mut cluster = Cluster::with(db());
     cluster.set_policy(DATA, "@yearly,copies=1");

@@ -260,6 +260,12 @@ impl VolumeBackups {
         (self.target.is_some() && !self.is_standby).then_some(Location::Bucket)
     }
 
+    /// Gives new settings of the bucket the current verification limit, unless they have their own.
+    pub fn inherit_verify_limit(&self, target: BackupTarget) -> BackupTarget {
+        let current = self.target.as_ref().and_then(|it| it.verify_limit_bytes);
+        BackupTarget { verify_limit_bytes: target.verify_limit_bytes.or(current), ..target }
+    }
+
     /// Returns whether a node's copy is yet to be renamed.
     pub fn is_retiring(&self, name: &str, node: NodeId) -> bool {
         self.retirements.iter().any(|it| it.renamed_at.is_none() && it.node == node && it.name == name)
