@@ -54,6 +54,13 @@ impl ProxyConfig {
         [self.http.as_deref().unwrap_or_default(), self.https.as_deref().unwrap_or_default(), &self.no_proxy]
     }
 
+    /// Returns the environment variables that give a Go program these settings. Older Go releases do not know `socks5h`.
+    pub fn go_variables(&self) -> [(&'static str, String); 3] {
+        let [http, https, no_proxy] =
+            self.settings().map(|value| value.replacen("socks5h://", "socks5://", 1));
+        [("HTTP_PROXY", http), ("HTTPS_PROXY", https), ("NO_PROXY", no_proxy)]
+    }
+
     /// Returns the settings of this process: those passed to [`ProxyConfig::install`], or else those of its environment.
     pub fn of_process() -> &'static Self {
         OF_PROCESS.get_or_init(|| Self::from_variables(|name| env::var(name).ok()))
@@ -160,6 +167,7 @@ mod tests {
         ]);
         assert_eq!(both.proxy_for("http", "r.example", 80), Some("http://a:1"));
         assert_eq!(both.proxy_for("https", "r.example", 443), Some("socks5h://c"));
+        assert_eq!(both.go_variables().map(|(_, value)| value), ["http://a:1", "socks5://c", ""]);
         let other = config(&[("HTTP_PROXY", "eve:hunter2@a"), ("ALL_PROXY", "b")]);
         assert_eq!(other.proxy_for("https", "r.example", 443), None);
         assert!(!format!("{other:?}").contains("hunter2"));

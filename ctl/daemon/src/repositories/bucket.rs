@@ -2,8 +2,8 @@
 
 use futures::future::select_ok;
 use http::Uri;
-use proto::wire::BackupTarget;
-use std::{env, io, time::Duration};
+use proto::{http_proxy::ProxyConfig, wire::BackupTarget};
+use std::{io, time::Duration};
 use tokio::{
     net::{TcpStream, lookup_host},
     time::timeout,
@@ -20,15 +20,16 @@ pub(super) async fn check(bucket: &BackupTarget) -> Result<(), Status> {
     }
     let invalid = || Status::invalid_argument("invalid bucket URL: use s3:https://HOST/BUCKET[/PREFIX]");
     let uri: Uri = bucket.url.strip_prefix("s3:").and_then(|url| url.parse().ok()).ok_or_else(invalid)?;
-    let (default_port, proxy_variables) = match uri.scheme_str() {
-        Some("https") => (443, ["HTTPS_PROXY", "https_proxy"]),
-        Some("http") => (80, ["HTTP_PROXY", "http_proxy"]),
+    let (scheme, default_port) = match uri.scheme_str() {
+        Some(scheme @ "https") => (scheme, 443),
+        Some(scheme @ "http") => (scheme, 80),
         _ => return Err(invalid()),
     };
-    if proxy_variables.iter().any(|name| env::var_os(name).is_some_and(|value| !value.is_empty())) {
+    let (host, port) = (uri.host().ok_or_else(invalid)?, uri.port_u16().unwrap_or(default_port));
+    if ProxyConfig::of_process().proxy_for(scheme, host, port).is_some() {
         return Ok(());
     }
-    let addr = format!("{}:{}", uri.host().ok_or_else(invalid)?, uri.port_u16().unwrap_or(default_port));
+    let addr = format!("{host}:{port}");
     let connected = timeout(CONNECT_TIMEOUT, connect(&addr)).await;
     connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).map_err(|error| {
         Status::failed_precondition(format!(

@@ -5,9 +5,12 @@ use super::{
     diagnostics::{Diagnostics, LiveSource},
 };
 use futures::StreamExt;
-use proto::wire::{VolumeStepEvent, VolumeStepProgress, volume_step_event::Kind};
+use proto::{
+    http_proxy::ProxyConfig,
+    wire::{VolumeStepEvent, VolumeStepProgress, volume_step_event::Kind},
+};
 use serde_json::Value;
-use std::{env, fs, io, path::Path, process::Stdio, time::Duration};
+use std::{fs, io, path::Path, process::Stdio, time::Duration};
 use tokio::{
     io::AsyncReadExt,
     process::Command,
@@ -40,8 +43,6 @@ const SYSTEM_PATHS: [&str; 14] = [
     "/etc/pki/tls/certs",
     "/var/lib/ca-certificates",
 ];
-const PROXY_VARIABLES: [&str; 6] =
-    ["HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy"];
 const CHUNK_BYTES: usize = 64 << 10;
 /// The limit of the collected standard output, and of a line of standard error.
 const MAX_OUTPUT_BYTES: usize = 16 << 20;
@@ -104,7 +105,7 @@ impl Restic {
         command.args(&invocation.args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // The cache lasts for one command. Without it, each directory of a snapshot is a request.
         command.env_clear().env("RESTIC_CACHE_DIR", "/tmp").env("GODEBUG", "netdns=go");
-        command.envs(PROXY_VARIABLES.into_iter().filter_map(|name| Some((name, env::var_os(name)?))));
+        command.envs(ProxyConfig::of_process().go_variables());
         command
             .env("RESTIC_REPOSITORY", &self.repository.url)
             .env("RESTIC_PASSWORD", &self.repository.password);
