@@ -133,6 +133,14 @@ impl Diagnostics {
         }
     }
 
+    /// Fails if a request was denied. restic 0.18 exits with 0 although it could not delete its lock.
+    pub fn check_access(&self) -> Result<(), ResticError> {
+        match classify(&self.lines.join("; ")) {
+            Some(error @ ResticError::Denied(_)) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the error of a command that exited with `exit`.
     pub fn error(&self, exit: &str) -> ResticError {
         let text = if self.lines.is_empty() { exit.to_owned() } else { self.lines.join("; ") };
@@ -194,6 +202,15 @@ mod tests {
             let error = error_of(&format!("Fatal: StreamPack: Load(<data/0e3af49519>, 43, 0): {message}"));
             assert!(matches!(error, ResticError::Damaged(_)), "{message}");
         }
+    }
+
+    #[test]
+    fn a_key_that_cannot_delete_its_lock_lacks_access() {
+        let mut diagnostics = Diagnostics::default();
+        diagnostics.check_access().unwrap();
+        let line = "Remove(<lock/d02b52d5ba>) failed: client.RemoveObject: Access Denied.";
+        diagnostics.record(line, Duration::ZERO).unwrap();
+        assert!(matches!(diagnostics.check_access(), Err(ResticError::Denied(_))));
     }
 
     #[test]

@@ -72,16 +72,16 @@ struct Listed {
 }
 
 impl Restic {
-    /// Creates the repository if needed. Checks the password and, by taking a lock, write access.
+    /// Creates the repository if needed. Checks the password and, by taking and releasing a lock, write and delete access.
     pub async fn init(&self) -> Result<(), ResticError> {
         match self.execute_locking(&Invocation::new(&["cat", "config"])).await {
             Err(ResticError::NoRepository) => self.create().await?,
-            result => return result.map(drop),
+            result => return result?.diagnostics.check_access(),
         }
         // Creating a repository lists nothing, so it also succeeds at a URL where listings do not work.
         match self.execute(&Invocation::new(&["cat", "config"])).await {
             Err(ResticError::WrongKey | ResticError::NoRepository) => Err(ResticError::NotListable),
-            result => result.map(drop),
+            result => result?.diagnostics.check_access(),
         }
     }
 
