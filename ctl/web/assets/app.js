@@ -52,7 +52,10 @@ on("input", "#replicas", (input) => {
 
 on("input", "#policy", (input) => {
   const word = `'${input.value.trim().replaceAll("'", "'\\''")}'`;
-  dialog.querySelector(".command code").textContent = `shoal volume update --backup ${word} ${input.dataset.volume}`;
+  const { dump, hooks, volume } = input.dataset;
+  const parts = input.value.split(",").map((part) => part.trim());
+  const kept = parts[0] === "off" ? "" : (parts.includes("mode=dump") ? dump : "") + hooks;
+  dialog.querySelector(".command code").textContent = `shoal volume update --backup ${word}${kept} ${volume}`;
 });
 
 // Only the text that was previewed can be deployed.

@@ -1,6 +1,6 @@
-//! The RPCs behind the actions on snapshots. Each returns the managers' warnings.
+//! The RPCs behind the actions on snapshots. Each change returns the managers' warnings.
 
-use super::{Action, Kind};
+use super::{Action, Kind, PolicyCommands};
 use crate::api::Api;
 use proto::{
     model::BackupPolicy,
@@ -42,18 +42,18 @@ pub async fn restore_volume(api: &Api, action: &Action) -> Result<Vec<String>, S
         .warnings)
 }
 
-/// Sets a volume's policy, and keeps its commands, which the dialog does not show.
+/// Reads the commands of a volume's current policy.
+pub async fn policy_commands(api: &Api, action: &Action) -> Result<PolicyCommands, Status> {
+    let policy = list(api, action).await?.volumes.into_iter().find_map(|it| it.policy).unwrap_or_default();
+    Ok(PolicyCommands { dump: policy.command, before: policy.before, after: policy.after })
+}
+
+/// Sets a volume's policy, and keeps its commands.
 pub async fn schedule(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
     let parsed = action.value.parse::<BackupPolicy>();
-    let mut policy =
-        wire::BackupPolicy::from(&parsed.map_err(|error| Status::invalid_argument(error.to_string()))?);
-    let known = list(api, action).await?.volumes.into_iter().find_map(|it| it.policy);
-    if let Some(known) = known.filter(|_| policy.cron != "off") {
-        (policy.before, policy.after) = (known.before, known.after);
-        if policy.mode() == wire::BackupMode::Dump {
-            policy.command = known.command;
-        }
-    }
+    let options = parsed.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let PolicyCommands { dump, before, after } = action.policy_commands.kept_by(&options);
+    let policy = wire::BackupPolicy::from(&BackupPolicy { command: dump, before, after, ..options });
     let request = SetBackupPolicyRequest { volume: action.target.clone(), policy: Some(policy) };
     Ok(api.set_backup_policy(request).await?.warnings)
 }

@@ -3,10 +3,13 @@
 mod apply;
 mod backups;
 mod catalog;
+mod policy_commands;
 
 use crate::{api::Api, http::response::Response, page::Page, params::Params, ui};
 pub use catalog::Kind;
 use maud::{Markup, html};
+use policy_commands::PolicyCommands;
+use proto::model::BackupPolicy;
 use tonic::Status;
 
 /// A change to one object.
@@ -25,6 +28,8 @@ pub struct Action {
     pub to: Option<u64>,
     /// The newest revision or release that the user saw. A rollback or promotion fails if there is a newer one.
     pub seen: Option<u64>,
+    /// The commands of the backup policy to replace. They come from the cluster, never from the URL.
+    pub policy_commands: PolicyCommands,
 }
 
 impl Action {
@@ -37,6 +42,7 @@ impl Action {
             replicas: None,
             to: None,
             seen: None,
+            policy_commands: PolicyCommands::default(),
         }
     }
 
@@ -52,7 +58,22 @@ impl Action {
             (target, name) => (target.to_owned(), name.to_owned()),
         };
         let (replicas, to, seen) = (params.number("replicas")?, params.number("to")?, params.number("seen")?);
-        Ok(Self { kind, target, name, value: params.get("value").to_owned(), replicas, to, seen })
+        Ok(Self {
+            kind,
+            target,
+            name,
+            value: params.get("value").to_owned(),
+            replicas,
+            to,
+            seen,
+            policy_commands: PolicyCommands::default(),
+        })
+    }
+
+    /// Reads the commands that a [`Kind::Schedule`] keeps.
+    pub async fn load_policy_commands(&mut self, api: &Api) -> Result<(), Status> {
+        self.policy_commands = backups::policy_commands(api, self).await?;
+        Ok(())
     }
 
     fn url(&self) -> String {
@@ -78,8 +99,14 @@ impl Action {
         } else {
             format!(" {}", ui::format::shell_word(&self.value))
         };
+        let kept = self
+            .value
+            .parse::<BackupPolicy>()
+            .map(|it| self.policy_commands.kept_by(&it))
+            .unwrap_or_default();
+        let (dump, hooks) = (kept.dump_flag(), kept.hook_flags());
         format!(
-            "shoal {}{value}{to} {}{replicas}",
+            "shoal {}{value}{dump}{hooks}{to} {}{replicas}",
             self.kind.entry().command,
             ui::format::shell_word(&self.target)
         )
@@ -120,7 +147,8 @@ impl Action {
                     label.field {
                         "Policy"
                         input #policy type="text" name="policy" value=(self.value) required autofocus autocomplete="off"
-                            spellcheck="false" aria-describedby="policy-help" data-volume=(ui::format::shell_word(&self.target));
+                            spellcheck="false" aria-describedby="policy-help" data-volume=(ui::format::shell_word(&self.target))
+                            data-dump=(self.policy_commands.dump_flag()) data-hooks=(self.policy_commands.hook_flags());
                     }
                     p.detail #policy-help {
                         "For example " code { "@hourly" } ", " code { "0 3 * * *,keep=90d" } ", or " code { "off" } "."
@@ -142,6 +170,7 @@ pub async fn submit(api: &Api, mut action: Action, form: &Params) -> Result<Resp
     action.replicas = form.number("replicas")?.or(action.replicas);
     if action.kind == Kind::Schedule {
         action.value = form.get("policy").trim().to_owned();
+        action.load_policy_commands(api).await?;
     }
     let warnings = apply::run(api, &action).await?;
     let is_running = matches!(
@@ -181,6 +210,27 @@ mod tests {
         assert_eq!(rollback.command(), "shoal service rollback --to 2 'a b'");
         let schedule = Action::new(Kind::Schedule, "db").with_value("0 3 * * *");
         assert_eq!(schedule.command(), "shoal volume update --backup '0 3 * * *' db");
+    }
+
+    #[test]
+    fn the_command_of_a_schedule_has_the_commands_that_it_keeps() {
+        let policy_commands = PolicyCommands {
+            dump: vec!["dump".into(), "all".into()],
+            before: vec!["/bin/sh".into(), "-c".into(), "lock $DB".into()],
+            after: vec!["unlock".into()],
+        };
+        let action = Action { policy_commands, ..Action::new(Kind::Schedule, "db") };
+        let hooks = "--backup-before 'lock $DB' --backup-after unlock";
+        for (policy, flags) in [
+            ("off", "off".to_owned()),
+            ("0 3 * * *", format!("'0 3 * * *' {hooks}")),
+            ("0 3 * * *,mode=dump", format!("'0 3 * * *,mode=dump' --backup-command 'dump all' {hooks}")),
+        ] {
+            assert_eq!(
+                action.clone().with_value(policy).command(),
+                format!("shoal volume update --backup {flags} db")
+            );
+        }
     }
 
     #[test]

@@ -108,7 +108,12 @@ async fn get(
     request: &mut Request,
 ) -> Result<Response, Status> {
     if let Some(kind) = path.strip_prefix("actions/") {
-        return Ok(Response::html(actions::Action::parse(kind, &params)?.dialog()));
+        let mut action = actions::Action::parse(kind, &params)?;
+        if action.kind == actions::Kind::Schedule {
+            let (api, _) = session.connect().await?;
+            action.load_policy_commands(&api).await?;
+        }
+        return Ok(Response::html(action.dialog()));
     }
     if let Some(page) = path.strip_suffix(".txt").and_then(Page::parse)
         && let Some(target) = page.log_target()
