@@ -93,10 +93,9 @@ async fn supervise(leader: &VolumeBackups) {
     }
 }
 
-/// Returns the unfinished work. Operations that have begun come first, and then the oldest.
+/// Returns the unfinished work, in the order in which it starts.
 fn jobs(state: &State, now: Timestamp) -> Vec<Job> {
-    let mut active: Vec<&Operation> = state.backups().active().collect();
-    active.sort_by_key(|operation| (operation.phase == Phase::Queued, operation.sequence));
+    let active = backups::in_start_order(state.backups().active());
     let mut jobs: Vec<Job> = active.iter().map(|operation| Job::Drive(operation.id)).collect();
     for operation in state.backups().operations.values() {
         let nodes = backups::nodes_with_leftovers(operation).into_iter().filter(|&node| is_up(state, node));

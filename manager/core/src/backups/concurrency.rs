@@ -6,7 +6,7 @@ use super::policy_of;
 use crate::state::{
     State,
     records::{
-        backups::{Operation, OperationKind},
+        backups::{Operation, OperationKind, Phase},
         volumes::Owner,
     },
 };
@@ -42,6 +42,20 @@ pub(super) fn snapshot_start(state: &State, owner: &Owner, node: NodeId) -> Time
 pub(super) fn admits_maintenance(state: &State) -> bool {
     state.backups().active().filter(|it| it.is_scheduled && !it.kind.touches_volumes()).count()
         < MAINTENANCE_MAX
+}
+
+/// Returns the active operations in the order in which they get capacity. Those that have begun come first. Then the stacks take
+/// turns, so that the backlog of one does not delay the others.
+pub fn in_start_order<'a>(active: impl Iterator<Item = &'a Operation>) -> Vec<&'a Operation> {
+    let mut by_age = Vec::from_iter(active);
+    by_age.sort_by_key(|it| (it.phase == Phase::Queued, it.sequence));
+    let owner = |operation: &'a Operation| operation.volumes.first().map(|volume| &volume.owner);
+    let mut turns = Vec::from_iter(by_age.iter().enumerate().map(|(position, &operation)| {
+        let ahead = by_age[..position].iter().filter(|it| owner(it) == owner(operation));
+        ((operation.phase == Phase::Queued).then(|| ahead.count()), operation)
+    }));
+    turns.sort_by_key(|(turn, _)| *turn);
+    turns.into_iter().map(|(_, operation)| operation).collect()
 }
 
 /// Returns whether a queued operation can start in addition to the running ones. The schedule has applied its own limits.

@@ -54,7 +54,7 @@ mod switch;
 mod tests;
 mod verification;
 
-pub use concurrency::has_capacity;
+pub use concurrency::{has_capacity, in_start_order};
 pub use copies::{MissingCopy, missing_copies, only_copies};
 pub use damage::{obsolete, replaceable};
 pub use data_loss::loss_warning;

@@ -30,6 +30,14 @@ fn hanging_commands_delay_other_stacks_only_briefly() {
         [hanging[0].clone(), production].map(|it| Operation { is_scheduled: false, ..it });
     let fits = |operation| has_capacity(&cluster.harness.state, operation, &[&hanging; 4]);
     assert_eq!([fits(&hanging), fits(&production)], [false, true]);
+
+    let queued = (1..).zip([&hanging, &hanging, &hanging, &production]);
+    let queued = Vec::from_iter(queued.map(|(sequence, it)| Operation {
+        sequence,
+        phase: Phase::Queued,
+        ..it.clone()
+    }));
+    assert_eq!(Vec::from_iter(in_start_order(queued.iter()).iter().map(|it| it.sequence)), [1, 4, 2, 3]);
 }
 
 #[test]
