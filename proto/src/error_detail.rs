@@ -102,6 +102,21 @@ pub fn renamed(original: Status, name_of: impl Fn(&str) -> Option<String>) -> St
     Status::new(original.code(), problems.renamed(name_of).to_string())
 }
 
+/// Applies `edit` to a status's message, and to every string of its details that can contain a name.
+pub fn edited(original: &Status, edit: impl Fn(&str) -> String) -> Status {
+    let details = details(original).into_iter().map(|detail| ErrorDetail {
+        description: edit(&detail.description),
+        label: edit(&detail.label),
+        value: edit(&detail.value),
+        object: detail.object.map(|object| ErrorObject { name: edit(&object.name), ..object }),
+        ..detail
+    });
+    attach(
+        Status::with_metadata(original.code(), edit(original.message()), original.metadata().clone()),
+        details,
+    )
+}
+
 /// Returns the details of a status. Malformed ones, and those of other types, are skipped.
 pub fn details(status: &Status) -> Vec<ErrorDetail> {
     let all = Envelope::decode(status.details()).unwrap_or_default().details;

@@ -7,6 +7,8 @@ mod build_time;
 mod layers;
 #[path = "audits/released.rs"]
 mod released;
+#[path = "audits/spec_fields.rs"]
+mod spec_fields;
 #[path = "audits/wording.rs"]
 mod wording;
 

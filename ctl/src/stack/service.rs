@@ -78,6 +78,7 @@ pub fn service_spec(
         priority: priority(deploy, cx),
         stays: deploy.rebalance.as_deref() == Some(&false),
         client_data: String::new(),
+        scope: None,
         // Never absent, which would keep the routes of the deployed service.
         routes: Some(routes::convert(service, stack, project, cx)),
     };

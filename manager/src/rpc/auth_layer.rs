@@ -28,7 +28,7 @@ use manager_core::{
 };
 use pki::PeerInfo;
 use proto::{
-    error_detail::StatusExt,
+    error_detail::{self, StatusExt},
     model::{NodeId, Role, User},
     wire::ErrorReason,
 };
@@ -161,11 +161,17 @@ impl AuthLayer {
                 request.extensions_mut().insert(Arc::new(author));
             }
         }
-        let mut held = None;
-        if room.is_some() && rule.body == Kind::Whole {
+        let limited = match caller.kind {
+            CallerKind::Person(proof) => {
+                authz::find(&self.store.latest(), proof).filter(|it| !it.stacks.is_empty()).cloned()
+            }
+            _ => None,
+        };
+        let (mut held, mut sent) = (None, Default::default());
+        if (room.is_some() || limited.is_some()) && rule.body == Kind::Whole {
             let (parts, body) = request.into_parts();
             let (bytes, taken) = read_whole(body, rule.bytes_max, room.as_ref()).await?;
-            held = taken;
+            (held, sent) = (taken, bytes.clone());
             request = Request::from_parts(parts, Body::new(Full::new(bytes)));
         }
         request.extensions_mut().insert(caller);
@@ -177,6 +183,12 @@ impl AuthLayer {
             && self.leadership.has_slow_quorum()
         {
             return Err(self.leadership.no_leader());
+        }
+        if let Some(user) = &limited
+            && let Some(status) = Status::from_header_map(answered.headers())
+            && let Some(redaction) = authz::Redaction::new(user, &self.store.latest(), &sent)
+        {
+            return Err(error_detail::edited(&status, |message| redaction.apply(message)));
         }
         Ok(match caller.kind {
             CallerKind::Person(proof) if rule.who != Who::Anyone => {

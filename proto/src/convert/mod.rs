@@ -64,6 +64,7 @@ mod rollout;
 mod route;
 mod scaling_pace;
 mod schedule;
+mod scope;
 mod self_description;
 mod service;
 mod stack;

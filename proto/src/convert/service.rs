@@ -44,6 +44,7 @@ impl From<&ServiceSpec> for wire::ServiceSpec {
             image_updates: spec.image_updates.as_ref().map(wire::ImageUpdates::from),
             stays: spec.stays,
             client_data: spec.client_data.clone(),
+            scope: (!spec.scope.is_unrestricted()).then(|| (&spec.scope).into()),
             routes: Some(wire::Routes { list: spec.routes.iter().map(wire::Route::from).collect() }),
         }
     }
@@ -179,6 +180,7 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
             image_updates,
             stays: wire.stays,
             client_data: wire.client_data,
+            scope: wire.scope.map(Into::into).unwrap_or_default(),
             routes,
         };
         route::check_service(&spec, &mut problems);
@@ -276,6 +278,7 @@ mod tests {
             image_updates: None,
             stays: false,
             client_data: String::new(),
+            scope: Default::default(),
             routes: Vec::new(),
         };
         expected.task.container.image = "nginx".into();

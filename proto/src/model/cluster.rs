@@ -32,7 +32,7 @@ use std::{
 /// | 11 | fixed IPv4 addresses of services, task addresses outside a network's IP range |
 /// | 12 | routes, certificates and the edge service, request-based autoscaling and rollouts, the data path port and encryption |
 /// | 13 | reasons in the status of tasks and rollouts, volume records, the path MTU, DNS zones, compression, forward auth and client data |
-/// | 14 | substitutes of lost tasks, host directories and anonymous volumes as volumes |
+/// | 14 | substitutes of lost tasks, host directories and anonymous volumes as volumes, scopes of services |
 pub const FEATURE_LEVEL: u32 = 14;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
@@ -76,6 +76,9 @@ pub const SUBSTITUTES_LEVEL: u32 = 14;
 
 /// First level at which everything that a stack writes on a node's disk is a volume.
 pub const STORAGE_LEVEL: u32 = 14;
+
+/// First level at which a service has a [`ServiceScope`](super::ServiceScope).
+pub const SCOPES_LEVEL: u32 = 14;
 
 pub use unreleased_levels::*;
 

@@ -70,6 +70,7 @@ pub mod root_rotation;
 pub mod route;
 pub mod scaling_pace;
 pub mod schedule;
+pub mod scope;
 pub mod sent_paths;
 pub mod service;
 pub mod signal;
@@ -172,6 +173,7 @@ pub use root_rotation::RootRotation;
 pub use route::{BasicAuth, Route, RouteAction, RouteLimits, RouteProtocol, RouteTls};
 pub use scaling_pace::{ScalingPace, ScalingStep, StepChoice, StepSize};
 pub use schedule::{CronExpression, Overlap, Schedule, ZoneName};
+pub use scope::{ServiceScope, StackPatterns};
 pub use service::{
     PreviousSpec, RestartCondition, RestartPolicy, Service, ServiceMode, ServiceSpec, TaskNetwork, TaskSpec,
 };

@@ -5,7 +5,7 @@ use super::{
     ImageWatch, IoLimits, JobConfig, JobRun, Limits, MinAvailable, Name, NetworkAttachment, NetworkId,
     PlacementRules, Platform, PortMode, PortProtocol, Preference, Priority, PublishedPort, RegistryLogin,
     Reservations, RestartHistory, Revision, RevisionMark, Rollout, RolloutConfig, Route, Schedule, ServiceId,
-    SlotKey, Task, TaskState, Timestamp, log::LogConfig,
+    ServiceScope, SlotKey, Task, TaskState, Timestamp, log::LogConfig,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, net::Ipv4Addr, num::NonZeroU16, sync::Arc, time::Duration};
@@ -57,6 +57,9 @@ pub struct ServiceSpec {
     /// Opaque data of the API that submitted the spec. It has no effect on tasks.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub client_data: String,
+    /// Restrictions of the options that a limited user has set. Needs feature level 14.
+    #[serde(default, skip_serializing_if = "ServiceScope::is_unrestricted")]
+    pub scope: ServiceScope,
 }
 
 /// How many tasks a service has.

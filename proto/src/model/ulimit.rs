@@ -64,6 +64,11 @@ impl Ulimit {
     pub fn hard(&self) -> Option<u64> {
         self.hard
     }
+
+    /// Returns whether it lets a process take a real-time priority, which ranks above the CPU weights of all cgroups.
+    pub fn allows_realtime(&self) -> bool {
+        self.name == "rtprio" && self.hard != Some(0)
+    }
 }
 
 impl FromStr for Ulimit {

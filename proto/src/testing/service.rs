@@ -65,6 +65,7 @@ pub fn service_spec() -> impl Strategy<Value = ServiceSpec> {
                 image_updates,
                 stays,
                 client_data: String::new(),
+                scope: Default::default(),
                 routes: Vec::new(),
             }
         },

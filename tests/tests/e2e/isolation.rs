@@ -8,7 +8,7 @@ use std::{
 };
 use tests::cluster::{Container, SOON, TestCluster};
 
-const PORT: u16 = 7000;
+pub(crate) const PORT: u16 = 7000;
 
 fn prepare(cluster: TestCluster) -> Result<TestCluster> {
     cluster.load_busybox()?;

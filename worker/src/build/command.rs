@@ -80,6 +80,7 @@ pub struct BuildSettings {
     /// The hostname, unless it is the default.
     pub hostname: Option<String>,
     pub(super) hosts: Vec<ExtraHost>,
+    pub(super) restricts_host_gateway: bool,
     pub(super) shm_bytes: Option<u64>,
     pub(super) ulimits: Vec<Ulimit>,
     pub(super) memory_bytes: Option<u64>,
@@ -99,6 +100,7 @@ impl BuildSettings {
         Ok(Self {
             hostname: hostname.cloned(),
             hosts: parse_all("--add-host", &options.extra_hosts)?,
+            restricts_host_gateway: options.restricts_host_gateway,
             shm_bytes: given(options.shm_size_bytes),
             ulimits: parse_all("--ulimit", &options.ulimits)?,
             memory_bytes: given(options.memory_bytes),

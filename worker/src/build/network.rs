@@ -4,14 +4,14 @@ use super::{BuildNetwork, BuildRunError, BuildSettings};
 use crate::{
     blocking::blocking,
     executor::{Node, connection::ConnectError, name_lookup::default_name_lookup, task_files::Content},
-    network::dns_servers::Client,
+    network::{dns_servers::Client, host_dns::node_addresses},
 };
 use proto::model::{DnsConfig, HostTarget, TaskId, TaskNetwork};
 use std::{
     net::{Ipv4Addr, Ipv6Addr},
     sync::Arc,
 };
-use worker_core::{etc_files, oci_spec::NetworkNamespace};
+use worker_core::{etc_files, network::node_access::lan_address, oci_spec::NetworkNamespace};
 use worker_network::Access;
 
 /// Connects a container like a standalone one, and returns its namespace and the content of its files in `/etc`.
@@ -43,7 +43,8 @@ async fn attach(
     let name = id.to_string();
     let (network, attachment) = match network {
         BuildNetwork::Node => {
-            let host = settings.hosts.iter().any(|host| host.target == HostTarget::Gateway);
+            let host = !settings.restricts_host_gateway
+                && settings.hosts.iter().any(|host| host.target == HostTarget::Gateway);
             (TaskNetwork::Node, Some(node.network.attach_with(&name, Access { siblings: true, host }).await?))
         }
         BuildNetwork::None => (TaskNetwork::None, Some(node.network.none(&name).await?)),
@@ -64,6 +65,7 @@ async fn attach(
         node.name_servers.open(client, &node.networks).await?;
     }
     let gateway = match attachment {
+        Some(_) if settings.restricts_host_gateway => Vec::from_iter(lan_address(&node_addresses())),
         Some(_) => node.network.host_gateway().await,
         None => vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
     };

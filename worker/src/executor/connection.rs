@@ -228,7 +228,7 @@ pub(super) fn access_of(task: &Task, endpoints: &[EndpointConfig]) -> Access {
         true => networks_of(task).is_empty(),
         false => endpoints.iter().any(EndpointConfig::is_bridge),
     };
-    Access { siblings, host: task.spec.task.container.wants_host() }
+    Access { siblings, host: task.spec.bypasses_node_access() }
 }
 
 /// Returns the MAC address in a task's spec.

@@ -55,7 +55,7 @@ pub(super) fn bridge_port(
     let default = EndpointConfig::detached(local.spec.internal);
     let endpoint = endpoints.iter().find(|endpoint| endpoint.id() == Some(network)).unwrap_or(&default);
     let addresses = local.bridge_addresses(number, endpoint.ipv6)?;
-    let (mac, host_access) = (mac_address(endpoint, &addresses)?, task.spec.task.container.wants_host());
+    let (mac, host_access) = (mac_address(endpoint, &addresses)?, task.spec.bypasses_node_access());
     Some(BridgePort { network, interface, addresses, mac, internal: local.spec.internal, host_access })
 }
 

@@ -23,6 +23,7 @@ use crate::{
         task_files::{Content, TaskFilesError},
     },
     ledger::{Holding, LedgerError},
+    network::host_dns::node_addresses,
     network::networks::NetworkFault,
     storage::volumes::{DirectoryError, MarkError},
 };
@@ -36,6 +37,7 @@ use tokio_util::sync::CancellationToken;
 use worker_core::{
     disk, edge, etc_files,
     health::{ImageHealthError, Plan, image_health},
+    network::node_access::lan_address,
     network::{HostPort, endpoint::is_disconnected},
     oci_spec::{self, Architecture, NetworkNamespace, SpecError, SpecInput, links::LinkTarget},
     own_task::is_own,
@@ -454,6 +456,9 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         let Connection { addresses, names, attachment } = connection;
         let mut gateway: Vec<std::net::IpAddr> = match network {
             TaskNetwork::Host => vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
+            _ if self.task.spec.scope.restricts_host_gateway => {
+                Vec::from_iter(lan_address(&node_addresses()))
+            }
             TaskNetwork::Node | TaskNetwork::None => self.node.network.host_gateway().await,
         };
         if attachment.is_some_and(|it| it.external_addresses().iter().all(|held| held.address.is_ipv4())) {

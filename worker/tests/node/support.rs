@@ -347,6 +347,7 @@ impl TaskBuilder {
             image_updates: None,
             stays: false,
             client_data: String::new(),
+            scope: Default::default(),
             routes: Vec::new(),
             name: "web".parse().unwrap(),
             labels: BTreeMap::new(),

@@ -105,12 +105,16 @@ impl Requester {
         Ok(other.map(|node| RemoteBuilder { id, hostname: placement::hostname(node) }))
     }
 
-    /// Checks the requested entitlements, after adding the one that `--network host` implies.
+    /// Checks the options that reach the node, and the requested entitlements, after adding the one that `--network host` implies.
     pub(super) async fn check_entitlements(
         &self,
         node: &Node,
         options: &mut BuildOptions,
     ) -> Result<(), Status> {
+        if let Some(user) = &self.user {
+            let cluster = self.state.as_ref().and_then(|state| state.cluster());
+            access::restrict(user, cluster.is_some_and(|it| it.spec.node_access), options).map_err(denied)?;
+        }
         if options.network == "host" {
             options.entitlements.push(NETWORK_HOST.to_owned());
         }

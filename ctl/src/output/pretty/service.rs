@@ -53,6 +53,19 @@ pub fn service(service: &Service, networks: &[Network], now_ms: i64) -> String {
         let rest = if priority.never_preempts { " (never preempts)" } else { "" };
         text += &format!("Priority:\t{}{rest}\n", priority.value);
     }
+    if let Some(scope) = &spec.scope {
+        text += "Scope:\n";
+        if !scope.priority_stacks.is_empty() {
+            let (stacks, outside) = (scope.priority_stacks.join(", "), scope.outside_priority);
+            text += &format!(" Priority:\t{stacks} (elsewhere {outside})\n");
+        }
+        if !scope.placement_stacks.is_empty() {
+            text += &format!(" Affinities:\t{}\n", scope.placement_stacks.join(", "));
+        }
+        if scope.restricts_host_gateway {
+            text += " Host gateway:\tsubject to node access\n";
+        }
+    }
     if spec.stays {
         text += "Rebalance:\tfalse\n";
     }

@@ -21,6 +21,7 @@ impl Denied {
     pub fn problems(&self) -> Option<Problems> {
         match self {
             Self::IntoNodes { problems, .. } => problems.clone(),
+            Self::SharedNode(problems) => Some(problems.clone()),
             Self::Volume { mount: Some((service, index)), .. } => {
                 Some(Problems::one(MOUNT.at(*index), self).within(&ErrorObject::new("service", service)))
             }

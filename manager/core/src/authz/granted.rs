@@ -4,7 +4,7 @@ use crate::{
     queries::ownership::is_own,
     state::{ObjectId, State},
 };
-use proto::model::{Name, ServiceId, ServiceSpec, User, job::ONE_OFF_LABEL};
+use proto::model::{Name, ServiceId, ServiceSpec, User, job::ONE_OFF_LABEL, stack::stack_of};
 
 /// Returns the service's previous spec or, for a one-off job, that of its source, whose command the user could change anyway.
 pub(super) fn spec<'a>(
@@ -22,6 +22,18 @@ pub(super) fn spec<'a>(
     let source = before.service_named(&name)?;
     let grants = !source.spec.task.edge && !source.spec.is_one_off() && !source.removing;
     (grants && is_own(user, before, ObjectId::Service(source.id))).then_some(&*source.spec)
+}
+
+/// Returns the recorded specs of the service with this spec's name: the current one, and all targets of a rollback.
+pub(super) fn history<'a>(state: &'a State, spec: &'a ServiceSpec) -> impl Iterator<Item = &'a ServiceSpec> {
+    let own = state.service_named(&spec.name).into_iter().flat_map(|service| {
+        let revisions = service.revisions.iter().map(|it| &*it.spec);
+        revisions.chain(service.previous.as_ref().map(|it| &*it.spec)).chain([&*service.spec])
+    });
+    let stack = stack_of(&spec.labels).and_then(|name| state.stack_named(&name.parse().ok()?));
+    let releases = stack.into_iter().flat_map(|stack| state.releases(stack.id));
+    let released = releases.flat_map(|release| &release.spec.services).map(|it| &it.spec);
+    own.chain(released).filter(|it| it.name == spec.name && !it.is_one_off())
 }
 
 #[cfg(test)]

@@ -10,6 +10,9 @@ mod fields;
 mod granted;
 mod images;
 mod names;
+mod redaction;
+mod scope;
+mod shared_node;
 mod uses;
 mod volume_owners;
 mod volumes;
@@ -23,6 +26,8 @@ pub use images::{RegistryCheck, RequestedImage, registry_check};
 use proto::model::{
     HostPattern, Name, PersonId, Problems, TokenDigest, User, UserRole, mount_passwords::without_passwords,
 };
+pub use redaction::Redaction;
+pub use scope::{scope_warning, set_scope};
 use std::collections::BTreeMap;
 use uses::{Uses, of_connections, of_network};
 pub use volume_owners::{VolumeCollision, check_implicit_volumes};
@@ -116,6 +121,9 @@ pub enum Denied {
         /// For a service, the field of each option.
         problems: Option<Problems>,
     },
+    /// A service would bypass the node access setting, or be favored over other stacks on its node.
+    #[error("{0}")]
+    SharedNode(Problems),
     /// A service would get a wildcard route, which receives the requests of all unclaimed hosts under it.
     #[error(
         "--route: only an admin may add the wildcard {host} to {object}: route each host by its name instead"
@@ -153,6 +161,9 @@ pub fn check<'a>(
             }
             if person.level < UserRole::Admin {
                 check_uses(person, before, after, object)?;
+                if let ObjectId::Service(id) = object {
+                    shared_node::check(person, before, after, id)?;
+                }
             }
             if !person.stacks.is_empty() {
                 names::check(person, before, after, object)?;
@@ -311,6 +322,8 @@ fn changed_people(before: &State, after: &State) -> Vec<String> {
 
 #[cfg(test)]
 mod route_tests;
+#[cfg(test)]
+mod scope_tests;
 #[cfg(test)]
 mod separation_tests;
 #[cfg(test)]

@@ -1,6 +1,9 @@
 //! Authorization of builds. A `user` of `None` is root.
 
-use proto::model::{Name, Permission, User, UserRole};
+use proto::{
+    model::{ExtraHost, HostTarget, Name, Permission, Ulimit, User, UserRole},
+    wire::BuildOptions,
+};
 use std::collections::BTreeSet;
 
 /// The entitlement to use the node's network namespace.
@@ -24,6 +27,12 @@ pub enum BuildDenied {
         "entitlement {entitlement} is not allowed in this cluster: an admin can add {permission} with `shoal swarm update --allow`"
     )]
     NotAllowed { entitlement: String, permission: Permission },
+    #[error("--add-host {0}: node access is off, so only an admin may add it: remove it, or ask an admin")]
+    HostGateway(ExtraHost),
+    #[error(
+        "--ulimit {0}: this affects other stacks on the node, so a user who is limited to stacks cannot set it: remove it"
+    )]
+    Realtime(Ulimit),
 }
 
 /// Returns the stack whose cache a request uses. A user who is limited to one stack gets it by default.
@@ -64,6 +73,23 @@ pub fn check_entitlement(
     }
 }
 
+/// Applies the rules for a service's `host-gateway` and ulimits to a user's build. The builder rejects malformed values.
+pub fn restrict(user: &User, has_node_access: bool, options: &mut BuildOptions) -> Result<(), BuildDenied> {
+    let mut hosts = options.extra_hosts.iter().filter_map(|host| host.parse::<ExtraHost>().ok());
+    if let Some(host) = hosts.find(|host| host.target == HostTarget::Gateway)
+        && !has_node_access
+        && user.level < UserRole::Admin
+    {
+        return Err(BuildDenied::HostGateway(host));
+    }
+    if user.stacks.is_empty() {
+        return Ok(());
+    }
+    options.restricts_host_gateway = true;
+    let realtime = options.ulimits.iter().filter_map(|it| it.parse().ok()).find(Ulimit::allows_realtime);
+    realtime.map_or(Ok(()), |ulimit| Err(BuildDenied::Realtime(ulimit)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -100,6 +126,23 @@ mod tests {
             "eve is limited to the stacks blog, shop: select one with --stack"
         );
         assert_eq!(stack(&["shop"], "blog"), "stack blog is out of scope: eve is limited to shop");
+    }
+
+    #[test]
+    fn a_build_reaches_no_more_of_its_node_than_a_service() {
+        let limited = user(UserRole::Operator, &["shop"]);
+        let users = [user(UserRole::Admin, &[]), user(UserRole::Operator, &[]), limited.clone()];
+        let restricted = |has_node_access| {
+            users.each_ref().map(|user| {
+                let mut options =
+                    BuildOptions { extra_hosts: vec!["node:host-gateway".into()], ..Default::default() };
+                restrict(user, has_node_access, &mut options).ok().map(|()| options.restricts_host_gateway)
+            })
+        };
+        assert_eq!(restricted(true), [Some(false), Some(false), Some(true)]);
+        assert_eq!(restricted(false), [Some(false), None, None]);
+        let mut options = BuildOptions { ulimits: vec!["rtprio=99".into()], ..Default::default() };
+        assert!(matches!(restrict(&limited, true, &mut options), Err(BuildDenied::Realtime(_))));
     }
 
     #[test]

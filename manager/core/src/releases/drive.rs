@@ -196,6 +196,10 @@ impl Driver<'_> {
                 }
             }
         }
+        let user = release.origin.user.as_ref().and_then(|(id, _)| state.cluster()?.people.get(id));
+        if let Some(redaction) = user.and_then(|user| authz::Redaction::new(user, state, &[])) {
+            failure.reason = redaction.apply(&failure.reason);
+        }
         let end = Some((moment.now, Outcome::Failed(failure)));
         self.with_progress(transaction, Progress { end, ..release.progress.clone() })
     }

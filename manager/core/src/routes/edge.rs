@@ -110,6 +110,7 @@ fn spec(settings: &EdgeSpec, force_update: u64) -> ServiceSpec {
         image_updates: None,
         stays: false,
         client_data: String::new(),
+        scope: Default::default(),
         routes: Vec::new(),
     }
 }

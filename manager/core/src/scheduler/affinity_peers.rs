@@ -77,7 +77,7 @@ impl<'a> AffinityPeers<'a> {
         let far = rules.anti_affinities.iter().map(|affinity| (affinity, Says::Far(affinity)));
         let affinities = near.chain(far).map(move |(affinity, says)| match &affinity.to {
             AffinityTo::Tasks(tasks) => {
-                let services = self.services(tasks);
+                let services = self.services(tasks, spec);
                 self.rule(says, services.contains(&service), &services)
             }
             AffinityTo::Nodes(_) => self.rule(says, false, &[]),
@@ -87,17 +87,24 @@ impl<'a> AffinityPeers<'a> {
         affinities.chain(bounds)
     }
 
-    /// What other services ask for that want to be apart from it: they would not be any more.
+    /// Returns the required anti-affinities of other services that match this one, and have it in their scope.
     fn of_others(&self, service: ServiceId, spec: &'a ServiceSpec) -> impl Iterator<Item = Rule<'a>> {
         let names = self.state.has_followers().then(move || names(spec));
         let of = move |tasks: TasksOf| {
             let followers: Vec<ServiceId> = self.state.followers_of(&tasks).collect();
-            followers.into_iter().filter(move |other| *other != service).flat_map(move |other| {
-                let other = self.state.service(other).expect("followers are services");
-                let shuns = |affinity: &&Affinity| affinity.weight.is_none() && is_about(affinity, &tasks);
+            // A limited user's view of the state has the index, but not all services.
+            let others = followers.into_iter().filter(move |other| *other != service);
+            others.filter_map(|other| self.state.service(other)).flat_map(move |other| {
+                let shuns = |affinity: &&Affinity| {
+                    affinity.weight.is_none()
+                        && is_about(affinity, &tasks)
+                        && other.spec.scope.placement.covers(spec)
+                };
+                // The pending task's users can read the name.
+                let name = spec.scope.placement.covers(&other.spec).then_some(&other.spec.name);
                 let affinities = other.spec.task.rules.anti_affinities.iter().filter(shuns);
-                let rules = affinities
-                    .map(|affinity| self.rule(Says::Shunned(&other.spec.name, affinity), false, &[other.id]));
+                let rules =
+                    affinities.map(|affinity| self.rule(Says::Shunned(name, affinity), false, &[other.id]));
                 rules.collect::<Vec<_>>()
             })
         };
@@ -123,14 +130,20 @@ impl<'a> AffinityPeers<'a> {
         rule
     }
 
-    fn services(&self, tasks: &TasksOf) -> Vec<ServiceId> {
+    /// Returns the services that a rule of `spec` matches. A label matches only within its service's scope.
+    fn services(&self, tasks: &TasksOf, spec: &ServiceSpec) -> Vec<ServiceId> {
         match tasks {
             TasksOf::Service(name) => {
                 self.state.service_named(name).map(|service| service.id).into_iter().collect()
             }
             TasksOf::Label(name, value) => {
                 let by_label = self.by_label.get_or_init(|| by_label(self.state));
-                by_label.get(&(name.as_str(), value.as_str())).cloned().unwrap_or_default()
+                let labeled = by_label.get(&(name.as_str(), value.as_str())).into_iter().flatten().copied();
+                labeled
+                    .filter(|id| {
+                        self.state.service(*id).is_some_and(|it| it.spec.scope.placement.covers(spec))
+                    })
+                    .collect()
             }
         }
     }
@@ -159,6 +172,7 @@ pub(crate) fn is_followed(state: &State, service: &Service) -> bool {
             let others = state.followers_of(&tasks).filter(|other| *other != service.id);
             let mut affinities = others
                 .filter_map(|other| state.service(other))
+                .filter(|other| other.spec.scope.placement.covers(&service.spec))
                 .flat_map(|other| &other.spec.task.rules.affinities);
             affinities.any(|affinity| affinity.weight.is_none() && is_about(affinity, &tasks))
         })

@@ -83,7 +83,7 @@ pub fn fits(
                 fits[place].is_next = true;
                 break;
             }
-            if let Some((place, stopped)) = preemption::foresee(state, &rooms, &need, service.spec.priority) {
+            if let Some((place, stopped)) = preemption::foresee(state, &rooms, &need, &service.spec) {
                 fits[place].makes_room = stopped;
                 break;
             }

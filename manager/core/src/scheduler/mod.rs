@@ -38,6 +38,7 @@ mod node_set;
 mod pools;
 mod preemption;
 mod pressure;
+mod priority;
 mod returning;
 mod rules;
 mod spread;
@@ -68,10 +69,7 @@ use preemption::Preemption;
 use proto::model::{
     DesiredState, GenericResources, Network, NodeId, Reservations, ServiceId, Task, Timestamp,
 };
-use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, BTreeSet},
-};
+use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use trial::try_replacements;
 pub(crate) use waiting::Waiting;
 
@@ -150,12 +148,7 @@ fn place<'a>(
     }
     let twice = groups.windows(2).filter(|pair| pair[0][0].service == pair[1][0].service);
     let returning: Vec<ServiceId> = twice.map(|pair| pair[0][0].service).collect();
-    // The most important is served first, then whoever has waited longest.
-    let priority = |id| state.service(id).map_or(0, |service| service.spec.priority.value);
-    groups.sort_by_cached_key(|group| {
-        let since = group.iter().map(|task| task.created_at).min();
-        (Reverse(priority(group[0].service)), since, group[0].service)
-    });
+    priority::sort(state, &mut groups);
     let rooms = match bound_to(state, &groups) {
         Some(nodes) => NodeSet::of(state, liveness, &nodes),
         None => NodeSet::new(state, liveness),

@@ -63,7 +63,7 @@ pub(super) enum Says<'a> {
     /// Be far from these.
     Far(&'a Affinity),
     /// Another service's tasks are to be far from these ones.
-    Shunned(&'a Name, &'a Affinity),
+    Shunned(Option<&'a Name>, &'a Affinity),
     /// Be so many at most.
     AtMost(&'a MaxReplicasPer),
 }
@@ -167,7 +167,10 @@ impl<'a> Says<'a> {
                 }
                 AffinityTo::Nodes(_) => format!("{has} {}, excluded by anti-affinity", affinity.to),
             },
-            Says::Shunned(name, _) => {
+            Says::Shunned(None, _) => {
+                format!("{has} a task of another stack, whose --anti-affinity excludes this service")
+            }
+            Says::Shunned(Some(name), _) => {
                 format!("{has} a task of service {name}, whose --anti-affinity excludes this service")
             }
             Says::AtMost(bound) => {

@@ -27,8 +27,8 @@ use crate::{
     volumes,
 };
 use proto::model::{
-    NetworkId, Node, NodeId, Preemption, Priority, Reservations, Service, ServiceId, Task, TaskState,
-    Timestamp,
+    NetworkId, Node, NodeId, Preemption, Priority, Reservations, Service, ServiceId, ServiceScope,
+    ServiceSpec, Task, TaskState, Timestamp, stack::stack_of,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -149,10 +149,9 @@ impl<'a> News<'a> {
         let asked = |service: Option<&Arc<Service>>| {
             service.map(|service| (Arc::as_ptr(&service.spec), service.removing))
         };
-        let priority = |service: Option<&Arc<Service>>| Some(service?.spec.priority.value);
         self.has_services |= asked(was) != asked(is);
-        if priority(was) != priority(is) {
-            self.lowest = self.lowest.into_iter().chain(priority(is)).min();
+        if standing(was) != standing(is) {
+            self.lowest = self.lowest.into_iter().chain(is.map(|it| it.spec.cluster_priority())).min();
         }
     }
 
@@ -160,9 +159,18 @@ impl<'a> News<'a> {
     fn concern(&self, group: Group<'_, '_>) -> bool {
         let (before, now, task) = (&self.last.state, self.state, group[0]);
         let Some(&largest) = self.last.largest.get(&kind(task)) else { return true };
-        let [was, priority] = [before, now].map(|state| priority_of(state, task.service));
+        let [was, is] = [before, now].map(|state| state.service(task.service));
+        let spec = is.map_or(&*task.spec, |service| &service.spec);
+        let priority = spec.priority;
+        // A scoped priority changes the order of other groups, even while its own fits nowhere.
+        if spec.cluster_priority() != priority.value {
+            return true;
+        }
         let is_less = |lowest| priority.preemption == Preemption::Lower && lowest < priority.value;
-        if self.kinds.contains(&kind(task)) || was != priority || self.lowest.is_some_and(is_less) {
+        if self.kinds.contains(&kind(task))
+            || standing(was) != standing(is)
+            || self.lowest.is_some_and(is_less)
+        {
             return true;
         }
         if group.iter().any(|task| awaits_report(before, task) != awaits_report(now, task)) {
@@ -194,7 +202,7 @@ impl<'a> News<'a> {
             return self.has_services || !self.rooms.is_empty();
         }
         let need = Need::of(task, scarce, &networks_of(now, &task.spec).unwrap_or_default());
-        are_free && self.rooms.iter().any(|rooms| self.counts(rooms, &need, largest, priority))
+        are_free && self.rooms.iter().any(|rooms| self.counts(rooms, &need, largest, spec))
     }
 
     /// Whether a node differs.
@@ -208,7 +216,7 @@ impl<'a> News<'a> {
         rooms: &[NodeCapacity<'a>; 2],
         need: &Need<'_>,
         largest: Reservations,
-        priority: Priority,
+        spec: &ServiceSpec,
     ) -> bool {
         let [mut was, mut is] = rooms.clone();
         if need.spec.task.max_replicas_per_node.is_some() {
@@ -220,15 +228,16 @@ impl<'a> News<'a> {
             _ if pressure(is.node).is_some() => true,
             (Err(before), Err(unfit)) if before == unfit => {
                 !explain::reads_alike(&was, &is, &unfit, largest)
-                    || may_make_room(self.state, &is, need, priority)
+                    || may_make_room(self.state, &is, need, spec)
             }
             _ => true,
         }
     }
 }
 
-fn priority_of(state: &State, service: ServiceId) -> Priority {
-    state.service(service).map(|service| service.spec.priority).unwrap_or_default()
+/// Returns the inputs of a comparison of priorities.
+fn standing(service: Option<&Arc<Service>>) -> Option<(Priority, &ServiceScope, Option<&str>)> {
+    service.map(|it| (it.spec.priority, &it.spec.scope, stack_of(&it.spec.labels)))
 }
 
 /// The nodes that a task is bound to: its own, and those that have volumes of its slot, which are named.

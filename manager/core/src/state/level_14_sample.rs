@@ -16,15 +16,18 @@ use crate::{
     testing::{TestHarness, service, stack},
     updater::new_service,
 };
-use proto::model::{BackupMode, BackupTarget, DesiredState, Id, SlotKey};
+use proto::model::{
+    BackupMode, BackupTarget, DesiredState, Id, ServiceScope, ServiceSpec, SlotKey, StackPatterns,
+};
 
 const STORAGE: [(&str, Storage); 2] = [("bound", Storage::HostDirectory), ("/moved", Storage::Moved)];
 
-/// Adds a substitute, a task with the health grace, route checks, host directories, a policy that covers them, a set with
+/// Adds a scope, a substitute, a task with the health grace, route checks, host directories, a policy that covers them, a set with
 /// a history of damage, and an operation with the fields of an undo, a clone and a stack.
 pub(super) fn add(harness: &mut TestHarness) {
     let (id, at) = (Id::from_bits(14_000_000), harness.now);
-    harness.change(Change::PutService(Box::new(new_service(id, service("substituted").build(), at))));
+    let spec = ServiceSpec { scope: scope(), ..service("substituted").build() };
+    harness.change(Change::PutService(Box::new(new_service(id, spec, at))));
     harness.change(Change::CreateTask(NewTask {
         id: Id::from_bits(14_000_001),
         service: id,
@@ -38,6 +41,16 @@ pub(super) fn add(harness: &mut TestHarness) {
     add_storage(harness);
     add_backups(harness);
     add_release(harness);
+}
+
+fn scope() -> ServiceScope {
+    let stacks = StackPatterns(vec!["shop-pr-*".into()]);
+    ServiceScope {
+        priority: stacks.clone(),
+        outside_priority: 3,
+        placement: stacks,
+        restricts_host_gateway: true,
+    }
 }
 
 fn add_storage(harness: &mut TestHarness) {
@@ -124,6 +137,7 @@ fn add_release(harness: &mut TestHarness) {
 
 /// Asserts that a state contains the data of [`add`].
 pub(super) fn assert_present(state: &State) {
+    assert!(state.services().any(|service| service.spec.scope == scope()));
     assert!(state.tasks().any(|task| is_substitute(task)));
     assert!(state.task(Id::from_bits(14_000_002)).unwrap().health_grace);
     let set = state.backups().set(Id::from_bits(14_000_003)).unwrap();

@@ -154,6 +154,7 @@ difference! {
             stays: bool = "rebalance",
             routes: Vec<Route>,
             client_data: String = "spelling",
+            scope: proto::model::ServiceScope,
         }
         parts { task: TaskDifference, }
         rest {}

@@ -165,6 +165,7 @@ pub fn service(name: &str) -> ServiceBuilder {
         image_updates: None,
         stays: false,
         client_data: String::new(),
+        scope: Default::default(),
         routes: Vec::new(),
     })
 }

@@ -160,7 +160,9 @@ fn exclude_each_other(one: &ServiceSpec, other: &ServiceSpec) -> bool {
 fn avoids(one: &ServiceSpec, other: &ServiceSpec) -> bool {
     one.task.rules.anti_affinities.iter().filter(|rule| rule.weight.is_none()).any(|rule| match &rule.to {
         AffinityTo::Tasks(TasksOf::Service(name)) => other.name == *name,
-        AffinityTo::Tasks(TasksOf::Label(key, value)) => other.labels.get(key) == Some(value),
+        AffinityTo::Tasks(TasksOf::Label(key, value)) => {
+            other.labels.get(key) == Some(value) && other.scope.placement.covers(one)
+        }
         AffinityTo::Nodes(_) => false,
     })
 }

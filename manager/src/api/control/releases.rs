@@ -78,7 +78,15 @@ impl ControlService {
             let mut names: Vec<Name> = restored.map(|one| one.spec.name.clone()).collect();
             let changes: Vec<_> = whole.changes.iter().map(stacks::wire_change).collect();
             names.retain(|name| changes.iter().any(|it| it.after.is_some() && it.name == name.as_str()));
-            return stacks::answer(&self.store.snapshot(), &whole, release, &names, changes, Vec::new());
+            return stacks::answer(
+                self,
+                &self.store.snapshot(),
+                &whole,
+                release,
+                &names,
+                changes,
+                Vec::new(),
+            );
         }
     }
 

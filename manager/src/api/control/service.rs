@@ -12,6 +12,7 @@ use crate::{
     volume_backups::VolumeBackups,
 };
 use futures::{Stream, StreamExt};
+use manager_core::authz::Redaction;
 use manager_core::state::State;
 use pki::Credentials;
 use proto::{
@@ -95,6 +96,15 @@ impl ControlService {
     /// The person who makes a call; `None` for root and managers.
     pub(super) fn person(&self) -> Option<&User> {
         self.store.author()?.person.as_ref()
+    }
+
+    /// Returns warnings without the names that the caller must not learn.
+    pub(super) fn redacted(&self, state: &State, warnings: Vec<String>) -> Vec<String> {
+        let user = self.person().filter(|_| !warnings.is_empty());
+        match user.and_then(|user| Redaction::new(user, state, &[])) {
+            Some(redaction) => warnings.iter().map(|warning| redaction.apply(warning)).collect(),
+            None => warnings,
+        }
     }
 
     /// The service in the name of whoever makes a call.

@@ -7,7 +7,7 @@ use crate::{
     rpc::status::{of_find, of_problems, of_propose, of_service},
 };
 use manager_core::{
-    authz::{RequestedImage, note_volumes},
+    authz::{RequestedImage, note_volumes, set_scope},
     cron,
     queries::{failover::is_lost_replica, find},
     requests::{
@@ -51,6 +51,7 @@ impl ControlService {
                 continue;
             }
             note_volumes(&mut spec, None, self.person());
+            set_scope(&state, &mut spec, self.person());
             let login = login_of(&spec, registry_login.as_ref());
             let image = requested_image(&spec, &login);
             let created = service::create(&state, id, spec, self.clock.now());
@@ -106,6 +107,7 @@ impl ControlService {
             .change_service(&name, |state, found| {
                 let mut spec = checked(state, spec.clone(), Some(&*found.spec))?;
                 note_volumes(&mut spec, Some(&found.spec), self.person());
+                set_scope(state, &mut spec, self.person());
                 let login = login_of(&spec, registry_login.as_ref());
                 let updated = service::update(state, found, version, spec, self.clock.now());
                 let mut transaction = updated.map_err(of_service)?;

@@ -11,7 +11,7 @@ use crate::{
     volume_backups::of_backup,
 };
 use manager_core::{
-    authz::{check_implicit_volumes, note_volumes},
+    authz::{check_implicit_volumes, note_volumes, scope_warning, set_scope},
     backups::declare_policies,
     queries::{contacts::Liveness, find},
     reconcile::dry_run::{self, DryRunTask},
@@ -89,6 +89,7 @@ impl ControlService {
             for StackService { spec, .. } in &mut spec.services {
                 let present = state.service_named(&spec.name).map(|service| service.spec.clone());
                 note_volumes(spec, present.as_deref(), self.person());
+                set_scope(&state, spec, self.person());
             }
             // Also what comes to no change is answered with what there is.
             if self.store.author().is_some_and(|author| !author.has_stack(&spec.name)) {
@@ -108,6 +109,7 @@ impl ControlService {
                 declare_policies(&state, self.person(), &spec, &policies, Clock::wall())
                     .map_err(of_backup)?;
             warnings.extend(unprobed.clone().unwrap_or_default());
+            warnings.extend(spec.services.iter().filter_map(|one| scope_warning(&one.spec)));
             let contents = stack_contents(&spec, contents.clone()).map_err(of_problems)?;
             let (networks, payloads) = (networks.clone(), payloads.clone());
             let ids = NewIds { networks, payloads, ..NewIds::draw(&spec, &mut RandomIds) };
@@ -158,7 +160,7 @@ impl ControlService {
                 // After a real deployment, the client lists them with the routes.
                 warnings.extend(manager_core::routes::warnings(&applied.state, &names));
                 let changes = self.foreseen(&applied.state, changes).await?;
-                return answer(&applied.state, &applied, None, &names, changes, warnings);
+                return answer(self, &applied.state, &applied, None, &names, changes, warnings);
             }
             self.admit_images(images).await?;
             if !transaction.changes.is_empty() {
@@ -169,7 +171,7 @@ impl ControlService {
                     Err(error) => return Err(of_propose(error)),
                 }
             }
-            return answer(&self.store.snapshot(), &applied, release, &names, changes, warnings);
+            return answer(self, &self.store.snapshot(), &applied, release, &names, changes, warnings);
         }
     }
 
@@ -342,6 +344,7 @@ pub(super) fn wire_change(change: &StackChange) -> wire::StackChange {
 }
 
 pub(super) fn answer(
+    control: &ControlService,
     state: &State,
     whole: &Applied,
     release: Option<u64>,
@@ -357,7 +360,10 @@ pub(super) fn answer(
     Ok(ApplyStackResponse {
         release: release.map(|release| releases::view(state, release)),
         stack: Some(view(state, stack)),
-        warnings: [unprobed, manager_core::volumes::warnings(&whole.state, names)].concat(),
+        warnings: control.redacted(
+            &whole.state,
+            [unprobed, manager_core::volumes::warnings(&whole.state, names)].concat(),
+        ),
         changes,
         services: found.map(|service| services::view(state, service)).collect(),
     })

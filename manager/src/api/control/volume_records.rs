@@ -3,7 +3,7 @@
 use super::{ControlService, services::checked};
 use crate::rpc::status::of_propose;
 use manager_core::{
-    authz::note_volumes,
+    authz::{note_volumes, scope_warning},
     queries::find,
     state::derived::claims::{has_data, host_paths},
     volumes::{unprobed_warnings, unwritten_nodes, warnings},
@@ -66,11 +66,15 @@ impl ControlService {
         Ok(None)
     }
 
-    /// Returns the warnings of a refresh, followed by those about a service's data.
+    /// Returns the warnings of a refresh, followed by those about a service's data and scope.
     pub(super) fn placement_warnings(&self, id: ServiceId, unprobed: Option<Vec<String>>) -> Vec<String> {
         let state = self.store.latest();
         let service = state.service(id).filter(|service| has_data(&service.spec));
         let own = service.map(|service| warnings(&state, slice::from_ref(&service.spec.name)));
-        [unprobed.unwrap_or_default(), own.unwrap_or_default()].concat()
+        let scope = state.service(id).and_then(|service| scope_warning(&service.spec));
+        self.redacted(
+            &state,
+            [unprobed.unwrap_or_default(), own.unwrap_or_default(), Vec::from_iter(scope)].concat(),
+        )
     }
 }

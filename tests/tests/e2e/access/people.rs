@@ -187,6 +187,30 @@ fn check_previews(cluster: &TestCluster, manager: &str) -> Result<()> {
     job(&token, &format!("{deploy} --ttl 72h shop-pr-12"))?;
     ensure!(job(&token, "stack ls")?.contains("expires in"));
     ensure!(job(&token, "volume ls")?.contains("shop-pr-12_data"));
+
+    let update = |options: &str| format!("service update -q {options} shop-pr-12_web");
+    ensure!(fails(&token, &update("--oom-score-adj=-1000"), "affects other stacks"));
+    admin("swarm update --node-access=false")?;
+    ensure!(fails(&token, &update("--host-add node:host-gateway"), "node access is off"));
+    admin("swarm update --node-access=true")?;
+    let label = "--label com.docker.stack.namespace=shop-pr-12";
+    let options = "--priority 9 --host node:host-gateway --constraint node.hostname==m1";
+    job(
+        &token,
+        &format!(
+            "service create -q --no-resolve-image --name shop-pr-12_agent {label} {options} --stop-signal SIGKILL test:1"
+        ),
+    )?;
+    ensure!(admin("service inspect --pretty shop-pr-12_agent")?.contains("shop-pr-* (elsewhere 0)"));
+    crate::isolation::serve(cluster, "m1")?;
+    let agent = cluster.container("shop-pr-12_agent")?;
+    let connects = |port: u16| agent.sh(&format!("busybox nc -w 5 node {port} -e true")).is_ok();
+    cluster.wait_until("the preview reaches its node", SOON, || Ok(connects(crate::isolation::PORT)))?;
+    ensure!(!connects(2377), "the preview reaches the daemon");
+    admin("service create -d --replicas 0 --name bank_web --publish 8099:80 test:1")?;
+    ensure!(fails(&token, &update("--publish-add 8099:80"), "a port of service `<hidden>`"));
+    admin("service rm bank_web shop-pr-12_agent")?;
+
     job(&token, &format!("{deploy} --detach --ttl 2s shop-pr-12"))?;
     cluster.wait_until("the preview is removed", SOON, || Ok(job(&token, "stack ls -q")?.is_empty()))?;
     ensure!(!admin("volume ls --cluster")?.contains("shop-pr-12_data"));

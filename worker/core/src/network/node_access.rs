@@ -47,6 +47,17 @@ impl NodeAccess {
     }
 }
 
+/// Returns the first of a node's addresses that node access opens, preferably IPv4. A restricted `host-gateway` resolves to it.
+pub fn lan_address(addresses: &[IpAddr]) -> Option<IpAddr> {
+    let is_private_to_node = |address: &IpAddr| match address {
+        IpAddr::V4(ip) => ip.is_loopback() || ip.is_link_local(),
+        IpAddr::V6(ip) => {
+            ip.is_loopback() || ip.is_unicast_link_local() || ip.segments().starts_with(&IPV6_BASE)
+        }
+    };
+    addresses.iter().copied().filter(|address| !is_private_to_node(address)).min_by_key(IpAddr::is_ipv6)
+}
+
 /// Renders the rule that closes one listener. The same port at another address may belong to another program.
 fn listener_rule(listener: &SocketAddr) -> Option<String> {
     let port = listener.port();
@@ -61,6 +72,22 @@ fn listener_rule(listener: &SocketAddr) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_lan_address_is_not_private_to_the_node() {
+        let all = [
+            "127.0.0.1",
+            "169.254.3.1",
+            "::1",
+            "fe80::1",
+            "fd73:686f:616c::1",
+            "2001:db8::1",
+            "192.0.2.1",
+            "10.0.0.1",
+        ];
+        let all = all.map(|address| address.parse().unwrap());
+        assert_eq!([5, 6, 8].map(|count| lan_address(&all[..count])), [None, Some(all[5]), Some(all[6])]);
+    }
 
     #[test]
     fn a_listener_is_closed_at_the_addresses_that_it_is_bound_to() {

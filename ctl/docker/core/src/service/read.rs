@@ -125,6 +125,7 @@ impl Spec {
             job: self.job.map(Into::into),
             schedule: self.schedule.map(|schedule| schedule.into_wire(problems)),
             client_data: String::new(),
+            scope: None,
             stays: self.rebalance == Some(false),
             min_available: self.min_available.and_then(|text| {
                 let read = text.parse::<proto::model::MinAvailable>();

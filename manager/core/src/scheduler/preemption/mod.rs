@@ -35,7 +35,7 @@ use crate::{
 };
 use offer::{Cost, Offer};
 use proto::model::{
-    Preemption as Policy, Preemptor, Priority, RolloutOrder, Service, ServiceId, Task, TaskId,
+    Preemption as Policy, Preemptor, RolloutOrder, Service, ServiceId, ServiceSpec, Task, TaskId,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,10 +51,11 @@ pub(super) struct Preemption {
 }
 
 impl Preemption {
-    /// Whether there may be anybody who has to make room for a service of that priority.
-    fn may_help(&mut self, state: &State, priority: Priority) -> bool {
-        let lowest = || state.services().map(|service| service.spec.priority.value).min().unwrap_or(0);
-        priority.preemption == Policy::Lower && *self.lowest.get_or_insert_with(lowest) < priority.value
+    /// Returns whether a service preempts, and any other may have a lower priority.
+    fn may_help(&mut self, state: &State, spec: &ServiceSpec) -> bool {
+        let lowest = || state.services().map(|service| service.spec.cluster_priority()).min().unwrap_or(0);
+        spec.priority.preemption == Policy::Lower
+            && *self.lowest.get_or_insert_with(lowest) < spec.priority.value
     }
 
     /// Takes a task out of its service's budget; gives what has to be so still when that is committed. A budget that is used
@@ -88,27 +89,27 @@ impl<'a> Placing<'a> {
         among: &[usize],
     ) -> &'t [&'a Task] {
         let Some(service) = self.state.service(need.service) else { return tasks };
-        let priority = service.spec.priority;
-        if !self.preemption.may_help(self.state, priority) {
+        let spec = &*service.spec;
+        if !self.preemption.may_help(self.state, spec) {
             return tasks;
         }
         let mut offers = BTreeMap::new();
         for &place in among {
-            self.ask(place, need, priority, &mut offers);
+            self.ask(place, need, spec, &mut offers);
         }
         for (nth, &task) in tasks.iter().enumerate() {
-            let Some((place, offer)) = self.cheapest(need, priority, &mut offers) else {
+            let Some((place, offer)) = self.cheapest(need, spec, &mut offers) else {
                 return &tasks[nth..];
             };
             self.accept(task, place, &offer, need);
-            self.ask(place, need, priority, &mut offers);
+            self.ask(place, need, spec, &mut offers);
         }
         &[]
     }
 
     /// Notes what it would take to make room on a node.
-    fn ask(&mut self, place: usize, need: &Need<'a>, priority: Priority, offers: &mut Offers<'a>) {
-        if let Some(offer) = Offer::of(self.state, &mut self.preemption, &self.rooms[place], need, priority) {
+    fn ask(&mut self, place: usize, need: &Need<'a>, spec: &ServiceSpec, offers: &mut Offers<'a>) {
+        if let Some(offer) = Offer::of(self.state, &mut self.preemption, &self.rooms[place], need, spec) {
             offers.insert((offer.cost(), place), offer);
         }
     }
@@ -118,12 +119,12 @@ impl<'a> Placing<'a> {
     fn cheapest(
         &mut self,
         need: &Need<'a>,
-        priority: Priority,
+        spec: &ServiceSpec,
         offers: &mut Offers<'a>,
     ) -> Option<(usize, Offer<'a>)> {
         loop {
             let ((cost, place), _) = offers.pop_first()?;
-            self.ask(place, need, priority, offers);
+            self.ask(place, need, spec, offers);
             if let Some(offer) = offers.remove(&(cost, place)) {
                 return Some((place, offer));
             }
@@ -132,7 +133,11 @@ impl<'a> Placing<'a> {
 
     /// Has the tasks stopped that the offer names, and keeps what comes free.
     fn accept(&mut self, task: &Task, place: usize, offer: &Offer<'a>, need: &Need<'a>) {
-        let preemptor = Preemptor { task: task.id, name: format!("{}.{}", task.spec.name, task.slot) };
+        // The victim's users can read the name.
+        let name_for = |victim: &Task| match victim.spec.scope.placement.covers(&task.spec) {
+            true => format!("{}.{}", task.spec.name, task.slot),
+            false => format!("task {} of another stack", task.id),
+        };
         let mut expects: Vec<Expect> = Vec::new();
         for victim in &offer.victims {
             expects.extend(self.preemption.spend(self.state, victim.task));
@@ -143,7 +148,7 @@ impl<'a> Placing<'a> {
         }
         let stop = |victim: &victims::Candidate<'_>| Change::PreemptTask {
             task: victim.task.id,
-            preemptor: Box::new(preemptor.clone()),
+            preemptor: Box::new(Preemptor { task: task.id, name: name_for(victim.task) }),
         };
         let changes: Vec<Change> = offer.victims.iter().map(stop).collect();
         self.placed.decision.propose(expects, changes);
@@ -166,10 +171,10 @@ pub(super) fn may_make_room(
     state: &State,
     room: &NodeCapacity<'_>,
     need: &Need<'_>,
-    priority: Priority,
+    spec: &ServiceSpec,
 ) -> bool {
-    priority.preemption == Policy::Lower
-        && Offer::of(state, &mut Preemption::default(), room, need, priority).is_some()
+    spec.priority.preemption == Policy::Lower
+        && Offer::of(state, &mut Preemption::default(), room, need, spec).is_some()
 }
 
 /// On which node room would be made for one more task, and the tasks that would be stopped for that.
@@ -177,13 +182,13 @@ pub(super) fn foresee(
     state: &State,
     rooms: &[NodeCapacity<'_>],
     need: &Need<'_>,
-    priority: Priority,
+    spec: &ServiceSpec,
 ) -> Option<(usize, Vec<String>)> {
     let mut preemption = Preemption::default();
-    if !preemption.may_help(state, priority) {
+    if !preemption.may_help(state, spec) {
         return None;
     }
-    let offer = |(place, room)| Some((place, Offer::of(state, &mut preemption, room, need, priority)?));
+    let offer = |(place, room)| Some((place, Offer::of(state, &mut preemption, room, need, spec)?));
     let offers = rooms.iter().enumerate().filter_map(offer);
     let (place, offer) = offers.min_by_key(|(place, offer)| (offer.cost(), *place))?;
     let name = |victim: &victims::Candidate<'_>| format!("{}.{}", victim.task.spec.name, victim.task.slot);

@@ -9,13 +9,14 @@ use crate::{
     scheduler::{
         filter::{self, Need},
         node_capacity::NodeCapacity,
+        priority::{Rank, outranks, rank},
     },
     state::{
         State,
         derived::tasks::{holds_node, is_live},
     },
 };
-use proto::model::{Priority, ServiceId, Task, TaskState};
+use proto::model::{ServiceId, ServiceSpec, Task, TaskState};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// A way to make room on a node.
@@ -42,7 +43,7 @@ pub(super) struct Cost {
     /// The tasks that their services' budgets would keep.
     kept_up: usize,
     /// The highest priority of those that would be stopped.
-    highest: Option<i32>,
+    highest: Option<Rank>,
     tasks: usize,
     made_for: MadeFor,
 }
@@ -54,7 +55,7 @@ impl<'a> Offer<'a> {
         preemption: &mut Preemption,
         room: &NodeCapacity<'_>,
         need: &Need<'_>,
-        priority: Priority,
+        spec: &ServiceSpec,
     ) -> Option<Self> {
         // Most nodes that can't have the task are known without a look at what runs there.
         filter::check_node(room, need).ok()?;
@@ -66,7 +67,7 @@ impl<'a> Offer<'a> {
             holders.partition(|task| is_live(task) && !preemption.stopped.contains(&task.id));
         let mut room = room.clone();
         leaving.iter().for_each(|task| room.let_go(state, task, need.service));
-        let candidates = candidates(state, preemption, &staying, priority);
+        let candidates = candidates(state, preemption, &staying, spec);
         let victims = victims::choose(state, room, need, candidates)?;
         let made_for = made_for(state, &leaving, need.service);
         (!victims.is_empty() || !leaving.is_empty()).then_some(Self { victims, made_for })
@@ -82,20 +83,19 @@ impl<'a> Offer<'a> {
     }
 }
 
-/// Those of some tasks that would have to go for one of that priority.
+/// Returns the tasks that a service can preempt.
 fn candidates<'a>(
     state: &'a State,
     preemption: &mut Preemption,
     tasks: &[&'a Task],
-    priority: Priority,
+    spec: &ServiceSpec,
 ) -> Vec<Candidate<'a>> {
     let mut spent: BTreeMap<ServiceId, usize> = BTreeMap::new();
     let mut candidates = Vec::new();
     for &task in tasks {
-        // What counts is what people say now: a task may be older than its service's priority.
+        // The service's current priority counts, because changing it replaces no task.
         let Some(service) = state.service(task.service) else { continue };
-        let own = service.spec.priority.value;
-        if own >= priority.value {
+        if !outranks(spec, &service.spec) {
             continue;
         }
         let is_kept_up = preemption.spare(state, service).is_some_and(|spare| {
@@ -107,7 +107,7 @@ fn candidates<'a>(
             *spent += 1;
             *spent > spare
         });
-        candidates.push(Candidate { task, priority: own, is_kept_up });
+        candidates.push(Candidate { task, priority: rank(&service.spec), is_kept_up });
     }
     candidates
 }

@@ -8,6 +8,7 @@ use crate::{
     scheduler::{
         filter::{self, Need},
         node_capacity::NodeCapacity,
+        priority::Rank,
     },
     state::State,
 };
@@ -18,8 +19,8 @@ use std::cmp::Reverse;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Candidate<'a> {
     pub task: &'a Task,
-    /// That of its service.
-    pub priority: i32,
+    /// The rank of its service.
+    pub priority: Rank,
     /// Whether it would be one more than its service's disruption budget lets go.
     pub is_kept_up: bool,
 }

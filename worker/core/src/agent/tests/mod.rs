@@ -33,6 +33,7 @@ pub(super) fn task(number: u8, desired: DesiredState) -> Task {
         image_updates: None,
         stays: false,
         client_data: String::new(),
+        scope: Default::default(),
         routes: Vec::new(),
         name: "web".parse().unwrap(),
         labels: BTreeMap::new(),
