@@ -85,13 +85,13 @@ fn routes_to(node: &Node) -> Vec<String> {
     held.chain([format!("{router} dev vx0")]).collect()
 }
 
-/// A service's virtual address and its slots: up to eight tasks have one each.
+/// Returns a service's VIP and its slots, one for each of up to eight tasks. A slot is a packet mark, which nft lists in hexadecimal.
 fn slots(model: &Model, at: usize, turn: u32) -> Vec<String> {
     let Some(vip) = model.services[at].vip.map(address) else { return Vec::new() };
     let backends: Vec<_> = model.backends(at).into_iter().collect();
     let slot = |slot: usize| {
         let backend = backends[(turn as usize + slot) % backends.len()];
-        format!("{vip} . {slot} : {backend}")
+        format!("{vip} . {slot:#010x} : {backend}")
     };
     (0..backends.len()).map(slot).chain([vip.clone()]).collect()
 }
