@@ -22,6 +22,7 @@ mod late;
 pub mod listener;
 pub mod material;
 mod pem;
+pub mod relay;
 pub mod request;
 pub mod signer;
 pub mod token;

@@ -5,6 +5,7 @@ use crate::{
     handshakes::Handshakes,
     identity::Identity,
     material::Credentials,
+    relay,
 };
 use futures::{
     Stream, StreamExt,
@@ -159,6 +160,12 @@ impl House {
     async fn receive(self, stream: TcpStream, addr: SocketAddr) -> Option<Connection> {
         // Requests are small and someone waits for each.
         let _ = stream.set_nodelay(true);
+        if let Some(handler) = self.credentials.relay_handler()
+            && tokio::time::timeout(HANDSHAKE_TIME_MAX, relay::has_preamble(&stream)).await.ok()?
+        {
+            handler(stream);
+            return None;
+        }
         let accepting = TlsAcceptor::from(self.credentials.server()).accept(stream);
         let stream = match tokio::time::timeout(HANDSHAKE_TIME_MAX, accepting).await {
             Ok(Ok(stream)) => stream,

@@ -4,6 +4,7 @@ use crate::{
     identity::{IdentityError, NodeIdentity},
     key_id::{issuer_key_id, key_ids},
     late::LateNodes,
+    relay::Handler,
     transport::OwnListener,
 };
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -94,6 +95,7 @@ struct Loaded {
 pub struct Credentials {
     loaded: Arc<ArcSwap<Loaded>>,
     own_listener: Arc<ArcSwapOption<OwnListener>>,
+    relay: Arc<ArcSwapOption<Handler>>,
 }
 
 impl Credentials {
@@ -102,6 +104,7 @@ impl Credentials {
         Ok(Self {
             loaded: Arc::new(ArcSwap::from_pointee(Loaded::new(material)?)),
             own_listener: Arc::default(),
+            relay: Arc::default(),
         })
     }
 
@@ -129,6 +132,15 @@ impl Credentials {
     /// Makes this node's connections to itself local.
     pub fn set_own_listener(&self, listener: OwnListener) {
         self.own_listener.store(Some(Arc::new(listener)));
+    }
+
+    /// Makes this node's listeners pass [relay connections](crate::relay) to a handler, instead of closing them.
+    pub fn set_relay_handler(&self, handler: Handler) {
+        self.relay.store(Some(Arc::new(handler)));
+    }
+
+    pub(crate) fn relay_handler(&self) -> Option<Arc<Handler>> {
+        self.relay.load_full()
     }
 
     pub(crate) fn own_listener(&self) -> Option<Arc<OwnListener>> {

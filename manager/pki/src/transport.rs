@@ -268,7 +268,7 @@ pub fn endpoint(uri: Uri) -> Endpoint {
         .initial_connection_window_size(CONNECTION_WINDOW)
 }
 
-async fn with_timeout<T>(handshake: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+pub(crate) async fn with_timeout<T>(handshake: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     tokio::time::timeout(CONNECT_TIME_MAX, handshake).await.map_err(|_| {
         io::Error::new(io::ErrorKind::TimedOut, format!("connection timed out after {CONNECT_TIME_MAX:?}"))
     })?
