@@ -88,6 +88,7 @@ pub use storage::snapshots::{Restic, ResticBinary, ResticEndpoint, ResticError};
 pub use storage::usage::{container_sizes, volume_size};
 pub use storage::volumes::{
     NamedVolume, NamedVolumeError, NamedVolumes, StepContext, VolumeCopies, VolumeStepError,
+    replicated_volumes,
 };
 pub use task_store::ledger_dir;
 pub use worker::{Handle, Worker};

@@ -37,7 +37,7 @@ pub use pieces::{Cutter, Pieces};
 pub use removal::remove_tree;
 pub use root::{FileStat, Root};
 pub use unpack::UnpackOptions;
-pub use usage::{content_size, disk_usage, last_change};
+pub use usage::{TreeUsage, content_size, disk_usage, last_change, tree_usage};
 pub use visit::visit_tree;
 pub use walk::Walk;
 pub use watch::TreeWatch;

@@ -13,9 +13,26 @@ const BLOCK: u64 = 512;
 /// Adds up what a folder takes with all that is in it, in bytes; nothing if there is none. What is gone meanwhile is left out, and
 /// where something is mounted that is an error of the kind `CrossesDevices`.
 pub fn disk_usage(path: &Path) -> io::Result<u64> {
-    let mut bytes = 0;
-    look_at_all(path, |found| bytes += size(found))?;
-    Ok(bytes)
+    tree_usage(path).map(|usage| usage.bytes)
+}
+
+/// The space that a directory tree takes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TreeUsage {
+    /// The allocated bytes.
+    pub bytes: u64,
+    /// The number of entries, including directories.
+    pub files: u64,
+}
+
+/// Like [`disk_usage`], but also counts the entries.
+pub fn tree_usage(path: &Path) -> io::Result<TreeUsage> {
+    let mut usage = TreeUsage::default();
+    look_at_all(path, |found| {
+        usage.bytes += size(found);
+        usage.files += 1;
+    })?;
+    Ok(usage)
 }
 
 /// Adds up the sizes of all files and symlinks in a directory, in bytes, as Docker measures a writable layer. Fails as

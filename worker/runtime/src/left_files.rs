@@ -172,6 +172,10 @@ fn open_source(mount: &Mount, staged: &[StagedMount]) -> Option<Source> {
         }
         Some(_) => return Some(Source::Unavailable),
     };
+    // A replicated volume whose device is not mounted.
+    if is_containers && path.is_symlink() && !path.exists() {
+        return Some(Source::Unavailable);
+    }
     let mut opened = open(path, OFlag::O_PATH | OFlag::O_CLOEXEC, Mode::empty()).ok()?;
     if let Some(subpath) = subpath {
         opened = open_beneath(&opened, Path::new(subpath)).ok()?;

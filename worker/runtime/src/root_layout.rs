@@ -63,6 +63,14 @@ impl RootLayout {
     }
 }
 
+impl ContainerDir {
+    /// Whether the container was provisioned before its first start, as only standalone containers are.
+    pub fn is_provisioned(&self) -> bool {
+        // A task that is restarted in place has a layout too, but keeps the overlay options of its first run.
+        RootLayout::read(self).is_ok_and(|layout| layout.is_complete_diff)
+    }
+}
+
 /// Whether a spec mounts the root read-only.
 pub(crate) fn has_read_only_root(spec: &Spec) -> bool {
     spec.root().as_ref().is_some_and(|root| root.readonly() == Some(true))

@@ -5,14 +5,18 @@ use crate::{
     blocking::blocking,
     executor::{Node, container_writers},
     load::{path_check, probe_signals},
-    storage::{host_paths, probe_threads::ProbeThreads, volumes::NamedVolume},
+    storage::{
+        host_paths,
+        probe_threads::ProbeThreads,
+        volumes::{NamedVolume, link},
+    },
 };
 use futures::future::join_all;
 use proto::{
     error_chain::full_chain,
     model::mount_options::LOCAL_DRIVER,
     wire::{
-        ContainerRefusal, DataQuery, DataReport, NodeQuery, NodeQueryResult, ResponseCounters,
+        ContainerRefusal, DataContents, DataQuery, DataReport, NodeQuery, NodeQueryResult, ResponseCounters,
         ServiceCounters, TaskCounters, VolumeReport, VolumeSummary,
     },
 };
@@ -22,7 +26,6 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use worker_core::{own_task::is_own, volumes::uses_volume};
-use worker_files::disk_usage;
 
 /// Shorter than the leader's timeout, so that one hung path does not fail the whole report.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -85,7 +88,7 @@ impl Containers {
         let listed = listed.ok_or("listing its volumes timed out")??;
         let measured = listed.into_iter().map(|(mut summary, directory)| async move {
             if let Some(directory) = directory.filter(|_| with_sizes) {
-                let measure = move || disk_usage(&directory).ok();
+                let measure = move || link::size(&directory);
                 summary.size_bytes =
                     self.0.probes.sizes.run(&summary.name, SIZE_TIMEOUT, measure).await.flatten();
             }
@@ -126,7 +129,10 @@ impl Containers {
     /// Returns the `DataContents` of a host path, or of the directory that a volume binds.
     async fn probe_directory(&self, name: &str, bound: Option<PathBuf>) -> i32 {
         let (volumes, path) = (self.0.node.volumes.clone(), name.to_owned());
-        let probe = move || host_paths::probe(&bound.unwrap_or_else(|| volumes.effective_path(&path)));
+        let probe = move || match volumes.link_of(&path) {
+            Some(_) => DataContents::Data,
+            None => host_paths::probe(&bound.unwrap_or_else(|| volumes.effective_path(&path))),
+        };
         self.0.probes.host_paths.run(name, PROBE_TIMEOUT, probe).await.unwrap_or_default().into()
     }
 

@@ -116,7 +116,8 @@ pub(super) fn adopt(node: &Node, task: &Task) {
 
 fn watch_writers(node: &Node, volumes: &[String]) -> Result<Arc<Watch>, FreezeError> {
     let directories = volumes.iter().flat_map(|volume| {
-        let moved = node.volumes.moved_path(volume).map(|moved| moved.data);
+        let moved =
+            node.volumes.moved_path(volume).map(|moved| moved.data).or_else(|| node.volumes.link_of(volume));
         [Some(node.volumes.directory_of(volume)), moved.or_else(|| node.volumes.host_directory(volume))]
             .into_iter()
             .flatten()

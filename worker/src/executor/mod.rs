@@ -32,6 +32,7 @@ mod project_files;
 pub(crate) mod provision;
 mod reconnect;
 mod redirects;
+mod replicated_mounts;
 mod runs;
 pub(crate) mod secret_files;
 mod secret_mounts;

@@ -1,7 +1,7 @@
 //! What a task's mounts show, found or made on the node.
 
 use super::bind_sources::BindSources;
-use crate::storage::volumes::{Origin, Volume, VolumeError, Volumes};
+use crate::storage::volumes::{Origin, Volume, VolumeError, Volumes, link};
 use proto::model::{
     BindOptions, Mount, MountKind, Propagation, Recursion, TaskId, VolumeOptions, VolumePlugin,
     mount::MountError, mount_options::LOCAL_DRIVER,
@@ -42,6 +42,10 @@ pub(crate) enum ResolveError {
         #[source]
         source: io::Error,
     },
+    #[error(
+        "cannot mount `{source_path}`: it is outdated, because its data is replicated; use a service, or mount `{current}`"
+    )]
+    Replicated { source_path: String, current: PathBuf },
     #[error("the image declares a volume that cannot be mounted; mount something else there")]
     Declared(#[source] MountError),
     #[error(transparent)]
@@ -134,9 +138,17 @@ pub(super) fn resolve(
         let origin = Origin { layers, target: &mount.target };
         let source = match &mount.kind {
             MountKind::Bind { source, options } => {
+                if usage != VolumeUse::ServiceTask && volumes.link_of(source).is_some() {
+                    let (source_path, current) = (source.clone(), volumes.effective_path(source));
+                    return Err(ResolveError::Replicated { source_path, current });
+                }
                 let (path, subpath) =
                     match volumes.moved_path(source).filter(|_| usage == VolumeUse::ServiceTask) {
                         Some(moved) => {
+                            link::check_mounted(&moved.data).map_err(|cause| VolumeError::Unmounted {
+                                name: source.clone(),
+                                source: cause,
+                            })?;
                             if options.create_source {
                                 let (source_path, target) = (source.clone(), mount.target.clone());
                                 moved.create_subpath().map_err(|source| ResolveError::Source {

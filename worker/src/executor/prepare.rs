@@ -11,6 +11,7 @@ use super::{
     node::Node,
     of_node::OfNodeError,
     project_files::{ProjectFilesError, ProjectMount},
+    replicated_mounts::{ReplicatedMountError, ReplicatedMounts},
     secret_mounts::SecretMountsError,
     shared_namespaces::ShareError,
     standalone_inputs::StandaloneInputs,
@@ -58,6 +59,7 @@ pub(super) struct Prepared {
     pub ports: Vec<HostPort>,
     pub has_probes: bool,
     pub project_mounts: Vec<ProjectMount>,
+    pub replicated: ReplicatedMounts,
     /// What it reads if it is a service's; those of the node's own are asked for it with their start.
     pub stdin: Stdin,
 }
@@ -76,6 +78,8 @@ pub(super) enum PrepareError {
     Directory { cause: DirectoryError, slot: String },
     #[error(transparent)]
     Mark(#[from] MarkError),
+    #[error(transparent)]
+    Replicated(#[from] ReplicatedMountError),
     #[error("cannot look up image `{image}` on this node")]
     Resolve {
         image: String,
@@ -260,6 +264,8 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         host_ports::check_publishable(&self.node.network, &ports).await?;
         let image = self.image_source().await?;
         self.go_on()?;
+        let replicated = ReplicatedMounts::find(&self.node.volumes, self.task).await?;
+        self.unless_cancelled(replicated.wait(|message| (self.progress)(message, None))).await??;
         self.check_required_volumes().await?;
         (self.progress)("preparing volumes and network".into(), None);
         // The one mostly waits for the disk, the other for the kernel.
@@ -347,7 +353,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             true => Stdin::Kept,
             false => Stdin::None,
         };
-        Ok(Prepared { start, ports, has_probes, project_mounts, stdin })
+        Ok(Prepared { start, ports, has_probes, project_mounts, replicated, stdin })
     }
 
     /// Whom the container's users are on the node, if they are others there.

@@ -242,7 +242,17 @@ impl TaskRunner {
             // The agent does not ask for it; if it did, waiting for an answer would be worse.
             return self.tell(Outcome::Failed { error: "the task was not prepared".into() }).await;
         };
-        let Prepared { mut start, ports, has_probes, project_mounts, stdin } = *prepared;
+        let Prepared { mut start, ports, has_probes, project_mounts, replicated, stdin } = *prepared;
+        // Both arms are cancel-safe.
+        let mounted = tokio::select! {
+            biased;
+            mounted = replicated.wait_at_start() => mounted,
+            // The daemon is stopping: the agent gives no order during a start.
+            _ = self.orders.recv() => return self.stopped().await,
+        };
+        if let Err(error) = mounted {
+            return self.fail("cannot start task", &error).await;
+        }
         let client =
             if self.is_one_off() { self.node.one_off_clients.attached(self.id).await } else { Ok(()) };
         if let Err(error) = client {
@@ -283,6 +293,10 @@ impl TaskRunner {
         {
             return self.fail("cannot publish task's ports", &error).await;
         }
+        let volume_locks = match replicated.lock(start.writable_paths()).await {
+            Ok(locks) => locks,
+            Err(error) => return self.fail("cannot start task", &error).await,
+        };
         if start.is_edge {
             self.node.proxies.add(self.id);
         }
@@ -290,6 +304,7 @@ impl TaskRunner {
         let start_container = move || {
             node.runs.writers().add(start.task, start.writable_paths());
             let started = node.runtime.start_with(&start, streams);
+            drop(volume_locks);
             started.inspect(|_| standalone.iter().for_each(|task| node.volumes.emit_mounted(task)))
         };
         match blocking(start_container).await {

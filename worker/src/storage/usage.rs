@@ -1,6 +1,6 @@
 //! Measures the disk space of containers and volumes. The functions block, and visit every file.
 
-use super::volumes::{NamedVolume, Volumes};
+use super::volumes::{NamedVolume, Volumes, link};
 use proto::model::TaskId;
 use std::{collections::BTreeMap, fs, io, path::Path};
 use worker_runtime::ContainerDir;
@@ -24,7 +24,11 @@ pub fn container_sizes(data_dir: &Path) -> io::Result<BTreeMap<TaskId, u64>> {
 
 /// Returns the bytes that a volume uses in the data directory: 0 for that of a plugin or a device.
 pub fn volume_size(volume: &NamedVolume) -> io::Result<u64> {
-    if volume.plugin.is_some() || volume.device.is_some() { Ok(0) } else { size(&volume.data) }
+    if volume.plugin.is_some() || volume.device.is_some() {
+        Ok(0)
+    } else {
+        size(&link::resolve(&volume.data))
+    }
 }
 
 /// Measures a directory. One that contains a mount point, or is being removed, counts as empty.

@@ -1,6 +1,6 @@
 //! Stores the last use of a volume's host directory in `directory.json`, and checks the directory against it. All functions block.
 
-use super::{DATA, Volumes};
+use super::{DATA, Volumes, link};
 use crate::storage::host_paths;
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use proto::{
@@ -76,7 +76,7 @@ impl Volumes {
         let directories = fs::read_dir(&self.named).into_iter().flatten().flatten().map(|entry| entry.path());
         let moved = |dir: PathBuf| {
             let (path, data) = (read(&dir)?.path, dir.join(DATA));
-            (self.directory_of(&path) == dir && data.is_dir()).then_some((path, data))
+            (self.directory_of(&path) == dir && link::is_present(&data)).then_some((path, data))
         };
         directories.filter_map(moved).collect()
     }

@@ -3,7 +3,7 @@
 use super::{
     Origin, Volume, VolumeError,
     copy::{self, CopyError},
-    device, image_root, local, locked,
+    device, image_root, link, local, locked,
     shared::{self, Destination},
 };
 use proto::model::VolumeDevice;
@@ -42,17 +42,18 @@ pub(super) fn fill_existing(
     if let Some(device) = &volume.device {
         return fill(Unfilled::Device(device, to), name, origin, &locked(dir).map_err(failed)?);
     }
-    if subpath.is_some() || local::is_relocated(dir) {
+    let contents = link::content_dir(dir);
+    if subpath.is_some() || local::is_relocated(&contents) {
         return fill_shared((dir, name), to, origin);
     }
     // An error may be a removal that has moved `_data` aside, and puts it back before it unlocks.
-    if !local::is_unfilled(dir).unwrap_or(true) {
+    if !local::is_unfilled(&contents).unwrap_or(true) {
         return Ok(());
     }
-    let lock = locked(dir).map_err(failed)?;
-    local::finish(dir).map_err(failed)?;
-    if local::is_unfilled(dir).map_err(failed)? {
-        fill(Unfilled::Local(dir), name, origin, &lock)?;
+    let (lock, contents) = link::lock_contents(dir).map_err(failed)?;
+    local::finish(&contents).map_err(failed)?;
+    if local::is_unfilled(&contents).map_err(failed)? {
+        fill(Unfilled::Local(&contents), name, origin, &lock)?;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 //! A host path has a hidden directory, `volumes/.host-PATH-HASH`, with the layout of a named volume. It has `_data` only if the
 //! path was moved or restored to this node, and service tasks then mount that instead. No user can name it as a volume.
 
-use super::{DATA, Volumes, record::Record, report::is_missing};
+use super::{DATA, Volumes, link, record::Record, report::is_missing};
 use nix::{
     errno::Errno,
     fcntl::{OFlag, open, openat},
@@ -62,7 +62,7 @@ impl Volumes {
     /// Returns the directory or file of the host that has the files of a volume or host path. It may not exist.
     pub(crate) fn host_directory(&self, name: &str) -> Option<PathBuf> {
         if is_host_path(name) {
-            self.moved_path(name).is_none().then(|| name.into())
+            self.moved_root(name).is_none().then(|| name.into())
         } else {
             self.bound_directory(name)
         }
@@ -70,14 +70,20 @@ impl Volumes {
 
     /// Returns the location of a host path that was moved to this node, alone or with an ancestor.
     pub(crate) fn moved_path(&self, source: &str) -> Option<MovedPath> {
+        let (root, data) = self.moved_root(source)?;
+        let subpath = match Path::new(source).strip_prefix(root).ok()?.to_str()? {
+            "" => (!is_missing(&data.join(FILE_MARK))).then_some(FILE_NAME),
+            rest => Some(rest),
+        };
+        Some(MovedPath { data, subpath: subpath.map(str::to_owned) })
+    }
+
+    /// Returns the path or ancestor that was moved, and its data, without accessing a replicated device.
+    pub(super) fn moved_root<'a>(&self, source: &'a str) -> Option<(&'a Path, PathBuf)> {
         let path = Some(Path::new(source)).filter(|path| path.is_absolute())?;
         path.ancestors().find_map(|root| {
-            let data = Some(self.directory_of(root.to_str()?).join(DATA)).filter(|data| data.is_dir())?;
-            let subpath = match path.strip_prefix(root).ok()?.to_str()? {
-                "" => (!is_missing(&data.join(FILE_MARK))).then_some(FILE_NAME),
-                rest => Some(rest),
-            };
-            Some(MovedPath { data, subpath: subpath.map(str::to_owned) })
+            let data = self.directory_of(root.to_str()?).join(DATA);
+            link::is_present(&data).then_some((root, data))
         })
     }
 
@@ -92,7 +98,7 @@ impl Volumes {
 
     /// Returns the host directory that a named volume binds.
     pub(crate) fn bound_directory(&self, name: &str) -> Option<PathBuf> {
-        let dir = Some(self.directory_of(name)).filter(|dir| dir.join(DATA).is_dir())?;
+        let dir = Some(self.directory_of(name)).filter(|dir| link::is_present(&dir.join(DATA)))?;
         Record::read(&dir).ok()?.host_directory().map(PathBuf::from)
     }
 }

@@ -1,6 +1,6 @@
 //! Changes the contents of a kept anonymous volume before its task starts. All functions block.
 
-use super::{DATA, MAKING, Origin, Volumes, copy, delivery::Delivery, image_root, locked, sync, unwritten};
+use super::{DATA, MAKING, Origin, Volumes, copy, delivery::Delivery, image_root, link, sync, unwritten};
 use std::{fs, io, path::Path};
 use tracing::warn;
 use worker_files::remove_tree;
@@ -8,8 +8,7 @@ use worker_files::remove_tree;
 impl Volumes {
     /// Applies the changes to the image's files since the last delivery. A file that a container has changed stays.
     pub(crate) fn deliver_image(&self, name: &str, image_id: &str, origin: Origin) -> io::Result<()> {
-        let dir = self.named.join(name);
-        let _lock = locked(&dir)?;
+        let (_lock, dir) = link::lock_contents(&self.named.join(name))?;
         let data = dir.join(DATA);
         if Delivery::new(&data).is_done(image_id) {
             return Ok(());
@@ -36,14 +35,20 @@ impl Volumes {
 
     /// Moves the data directory of an exited task's volume into a named one, unless that has data. Returns whether it did.
     pub(crate) fn adopt_task_volume(&self, name: &str, from: &Path) -> io::Result<bool> {
-        let dir = self.named.join(name);
-        let _lock = locked(&dir)?;
+        let (_lock, dir) = link::lock_contents(&self.named.join(name))?;
         if !from.is_dir() || !unwritten::is_unwritten(&dir) {
             return Ok(false);
         }
         // After a crash, the next task fills the volume again and repeats this.
         let (data, making) = (dir.join(DATA), dir.join(MAKING));
         remove_tree(&making)?;
+        if self.link_of(name).is_some() {
+            // Nothing recreates a missing `_data` on a replicated device.
+            fs::create_dir(&making)?;
+            copy::tree(from, &making).map_err(io::Error::other)?;
+            sync(&making).and_then(|()| link::exchange(&making, &data)).and_then(|()| sync(&dir))?;
+            return remove_tree(&making).and_then(|()| remove_tree(from)).map(|()| true);
+        }
         fs::rename(&data, &making)?;
         fs::create_dir(&data)?;
         remove_tree(&making)?;

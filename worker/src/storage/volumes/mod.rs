@@ -16,7 +16,8 @@
 //! <data>/task-volumes/<task>/<n>/_data an anonymous volume of a service task, removed with the task
 //! ```
 //!
-//! [`copies`] lists the files of snapshots, restores and moves, and [`host_directories`] those of host paths.
+//! [`copies`] lists the files of snapshots, restores and moves, [`host_directories`] those of host paths, and [`replicated`]
+//! those of replicated volumes.
 
 mod abandoned;
 mod anonymous;
@@ -31,11 +32,13 @@ mod host_directories;
 mod image_root;
 mod import_mark;
 mod kept_anonymous;
+pub(crate) mod link;
 mod local;
 mod named;
 mod project_files;
 mod record;
 mod removal_mark;
+mod replicated;
 mod report;
 mod shared;
 mod sources;
@@ -48,6 +51,7 @@ pub use copies::{StepContext, VolumeCopies, VolumeStepError};
 pub(crate) use directory_mark::{DirectoryError, MarkError};
 pub use named::{NamedVolume, NamedVolumeError, NamedVolumes};
 pub(crate) use project_files::Seed;
+pub use replicated::replicated_volumes;
 pub(crate) use transfer::TransferError;
 
 use crate::{
@@ -118,6 +122,8 @@ pub(crate) enum VolumeError {
         #[source]
         source: DeviceError,
     },
+    #[error("cannot mount volume `{name}`")]
+    Unmounted { name: String, source: link::Unmounted },
     #[error("cannot mount volume `{name}`")]
     Address {
         name: String,
@@ -274,7 +280,7 @@ impl Volumes {
             fill_existing((&dir, name), &volume, options.subpath.as_deref(), origin)?;
         }
         if is_unwritten {
-            unwritten::mark(&dir, origin);
+            unwritten::mark(&link::content_dir(&dir), origin);
         }
         Ok(volume)
     }
@@ -326,20 +332,20 @@ fn make(
 ) -> Result<(Volume, bool), VolumeError> {
     let failed = |source| VolumeError::Make { name: name.into(), path: folder.into(), source };
     let data = folder.join(DATA);
-    if data.is_dir() {
+    if link::is_present(&data) {
         return Ok((there(folder, name, options)?, false));
     }
     fs::DirBuilder::new().recursive(true).mode(0o711).create(folder).map_err(failed)?;
     // Another task that uses the volume for the first time at this moment waits here.
     let lock = locked(folder).map_err(failed)?;
     put_back(folder).map_err(failed)?;
-    if data.is_dir() {
+    if link::is_present(&data) {
         return Ok((there(folder, name, options)?, false));
     }
     let record = Record { plugin: owner(name, options, plugins)?, ..Record::of(options) };
     let making = folder.join(MAKING);
     // With the new record the rest of a volume that was removed would count as whole.
-    remove_tree(&folder.join(REMOVING)).and_then(|()| remove_copies(folder)).map_err(failed)?;
+    link::remove(&folder.join(REMOVING)).and_then(|()| remove_copies(folder)).map_err(failed)?;
     fs::create_dir(&making).map_err(failed)?;
     fs::set_permissions(&making, fs::Permissions::from_mode(0o755)).map_err(failed)?;
     ImportMark::remove(folder).and_then(|()| record.write(folder)).map_err(failed)?;
@@ -375,7 +381,7 @@ fn locked(folder: &Path) -> io::Result<File> {
 /// Gives a volume its content back if a crash ended its removal before it was certain that nobody needs it.
 fn put_back(folder: &Path) -> io::Result<()> {
     let (data, removing) = (folder.join(DATA), folder.join(REMOVING));
-    if data.is_dir() || !removing.is_dir() || Record::written_at(folder).is_none() {
+    if link::is_present(&data) || !link::is_present(&removing) || Record::written_at(folder).is_none() {
         return Ok(());
     }
     fs::rename(removing, data)
@@ -407,6 +413,8 @@ fn owner(
 /// Opens an existing volume, and rejects a mount whose driver or device differs from the volume's.
 fn there(folder: &Path, name: &str, options: &VolumeOptions) -> Result<Volume, VolumeError> {
     let failed = |source| VolumeError::Make { name: name.into(), path: folder.into(), source };
+    link::check_mounted(&folder.join(DATA))
+        .map_err(|source| VolumeError::Unmounted { name: name.into(), source })?;
     let record = Record::read(folder).map_err(failed)?;
     let moved_from = record.labels.get(host_directories::MOVED_FROM_LABEL).map(String::as_str);
     let is_same = (&options.device, &options.plugin) == (&record.device, &record.plugin)

@@ -1,7 +1,7 @@
 //! The named volumes of a node, as people see, make and remove them.
 
 use super::{
-    DATA, Origin, REMOVING, Volumes, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, locked,
+    DATA, Origin, REMOVING, Volumes, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, link, locked,
     put_back, record::Record, removal_mark, remove_copies, standalone_mark,
 };
 use crate::OwnEvents;
@@ -15,7 +15,7 @@ use std::{
     path::{Path, PathBuf},
     time::SystemTime,
 };
-use worker_files::{disk_usage, remove_tree};
+use worker_files::disk_usage;
 
 /// A volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -197,7 +197,7 @@ impl NamedVolumes {
         let folder = self.0.directory_of(name);
         let (data, removing) = (folder.join(DATA), folder.join(REMOVING));
         let refused = |reason| NamedVolumeError::Needed { name: name.to_owned(), reason };
-        let is_here = data.is_dir() || removing.is_dir();
+        let is_here = link::is_present(&data) || link::is_present(&removing);
         let others = if is_here { None } else { Some(self.plugin_with(name)?) };
         if let Some(reason) = why_not() {
             return Err(refused(reason));
@@ -210,18 +210,21 @@ impl NamedVolumes {
         }
         let _lock = locked(&folder).map_err(failed("lock", &folder))?;
         put_back(&folder).map_err(failed("restore", &data))?;
-        if !data.is_dir() && removing.is_dir() {
+        if !link::is_present(&data) && link::is_present(&removing) {
             // It was removed already, but for what a crash has left.
-            let bytes = disk_usage(&removing).map_err(failed("stat", &removing))?;
-            return remove_tree(&removing).map(|()| bytes).map_err(failed("remove", &removing));
+            let bytes = disk_usage(&link::resolve(&removing)).map_err(failed("stat", &removing))?;
+            if link::is_link(&removing) {
+                removal_mark::set(&folder).map_err(failed("remove", &folder))?;
+            }
+            return link::remove(&removing).map(|()| bytes).map_err(failed("remove", &removing));
         }
-        let bytes = disk_usage(&data).map_err(|source| match source.kind() {
+        let bytes = disk_usage(&link::resolve(&data)).map_err(|source| match source.kind() {
             // Its content would be lost.
             io::ErrorKind::CrossesDevices => NamedVolumeError::Mounted { name: name.to_owned(), source },
             _ => failed("stat", &data)(source),
         })?;
         // An earlier program made a volume anew beside such a rest.
-        remove_tree(&removing).map_err(failed("remove", &removing))?;
+        link::remove(&removing).map_err(failed("remove", &removing))?;
         match fs::rename(&data, &removing) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(NamedVolumeError::NotFound(name.to_owned()));
@@ -250,7 +253,7 @@ impl NamedVolumes {
         // The directory stays with its lock, on which a task may be waiting. The names of anonymous volumes are not
         // reused, so theirs would accumulate.
         let rest = if record.labels.contains_key(ANONYMOUS_LABEL) { &folder } else { &removing };
-        remove_tree(rest).map_err(failed("remove", rest))?;
+        link::remove(rest).map_err(failed("remove", rest))?;
         self.0.emit("destroy", name, record.plugin.as_ref().map(|plugin| plugin.name.as_str()), Vec::new());
         Ok(bytes)
     }
@@ -278,7 +281,8 @@ impl NamedVolumes {
         let folder = self.0.named.join(name);
         let data = folder.join(DATA);
         // What a crash has left of a removal takes up disk until it is removed again.
-        let found = fs::metadata(&data).or_else(|_| fs::metadata(folder.join(REMOVING)));
+        let stat = |path: &Path| if link::is_link(path) { path.symlink_metadata() } else { path.metadata() };
+        let found = stat(&data).or_else(|_| stat(&folder.join(REMOVING)));
         let Ok(found) = found else { return Ok(None) };
         let record = Record::read(&folder).map_err(failed("read the metadata of", &folder))?;
         let created = Record::written_at(&folder).or_else(|| found.modified().ok());

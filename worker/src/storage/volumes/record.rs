@@ -1,5 +1,6 @@
 //! What was said of a volume when it was made, in a file beside its content.
 
+use super::{DATA, host_directories::MOVED_FROM_LABEL, link};
 use proto::model::{VolumeDevice, VolumeOptions, VolumePlugin, project_files::DIGEST_LABEL};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -34,9 +35,22 @@ impl Record {
 
     /// Reads the record of a volume; one without a record is a plain folder.
     pub fn read(folder: &Path) -> io::Result<Self> {
+        let mut record = Self::stored(folder)?.unwrap_or_default();
+        // A link to a replicated device replaces a bound directory atomically. The file follows later.
+        if let Some(path) = record.host_directory().map(str::to_owned)
+            && link::is_link(&folder.join(DATA))
+        {
+            record.labels.insert(MOVED_FROM_LABEL.to_owned(), path);
+            record.device = None;
+        }
+        Ok(record)
+    }
+
+    /// Returns the contents of the file, if it exists.
+    pub fn stored(folder: &Path) -> io::Result<Option<Self>> {
         match fs::read(folder.join(FILE)) {
-            Ok(bytes) => Ok(serde_json::from_slice(&bytes)?),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
+            Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes)?)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
     }

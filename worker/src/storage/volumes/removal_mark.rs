@@ -15,6 +15,11 @@ pub(super) fn set(volume: &Path) -> io::Result<()> {
     File::create(volume.join(FILE)).map(drop)
 }
 
+/// Whether the volume in a directory is marked.
+pub(super) fn is_set(volume: &Path) -> bool {
+    volume.join(FILE).exists()
+}
+
 /// Removes the mark, if there is one.
 pub(super) fn clear(volume: &Path) -> io::Result<()> {
     match fs::remove_file(volume.join(FILE)) {

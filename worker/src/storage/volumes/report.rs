@@ -1,7 +1,8 @@
 //! Describes the named volumes for the leader's records.
 
 use super::{
-    DATA, REMOVING, Volumes, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, local, record::Record,
+    DATA, REMOVING, Volumes, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, link, local,
+    record::Record,
 };
 use proto::{
     model::{mount_options::ANONYMOUS_LABEL, stack::stack_of},
@@ -13,7 +14,6 @@ use std::{
     io::{self, ErrorKind},
     path::Path,
 };
-use worker_files::disk_usage;
 
 impl Volumes {
     /// Reports the volumes in the data directory, except anonymous ones. An unreadable volume counts as data. Blocking.
@@ -39,8 +39,7 @@ impl Volumes {
     pub(crate) fn sizes(&self) -> BTreeMap<String, u64> {
         let local =
             self.plain_reports().into_iter().flatten().filter(|it| it.contents() != DataContents::External);
-        let measure =
-            |name: String| disk_usage(&self.named.join(&name).join(DATA)).ok().map(|size| (name, size));
+        let measure = |name: String| link::size(&self.named.join(&name).join(DATA)).map(|size| (name, size));
         local.filter_map(|volume| measure(volume.name)).collect()
     }
 }
@@ -55,6 +54,7 @@ fn report(dir: &Path) -> Option<VolumeReport> {
     let contents = match &record {
         Ok(record) if record.labels.contains_key(ANONYMOUS_LABEL) => return None,
         Ok(record) if record.device.is_some() || record.plugin.is_some() => DataContents::External,
+        Ok(_) if link::is_link(&dir.join(DATA)) => DataContents::Data,
         Ok(_) if local::is_empty(&dir.join(DATA)).unwrap_or(false) => DataContents::Empty,
         _ => DataContents::Data,
     };

@@ -5,6 +5,7 @@ use proto::model::{
     Task,
     writers::{exclusive_sources, is_shared, is_system_path, volume_source},
 };
+use replication_core::group::DIRECTORY;
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
@@ -47,7 +48,8 @@ impl Volumes {
     /// Converts a canonical path within a volume's data directory to `NAME/SUBPATH`.
     fn as_volume(&self, path: &Path) -> Option<PathBuf> {
         let mut parts = path.strip_prefix(follow_links(&self.named)).ok()?.iter();
-        let name = parts.next()?;
+        // A replicated volume is in `DIRECTORY/GROUP/MOUNT_POINT`.
+        let name = if parts.as_path().starts_with(DIRECTORY) { parts.nth(3)? } else { parts.next()? };
         Some(Path::new(name).join(parts.as_path().strip_prefix(DATA).ok()?))
     }
 }

@@ -6,7 +6,7 @@
 use super::{
     DATA, Origin,
     image_root::{self, by_descriptor},
-    local,
+    link, local,
     record::Record,
 };
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
@@ -25,7 +25,7 @@ use std::{
 use tracing::warn;
 use worker_files::TreeWatch;
 
-const FILE: &str = ".unwritten";
+pub(super) const FILE: &str = ".unwritten";
 /// The time for all checks of one report, which is half of the report's timeout.
 const REPORT_BUDGET: Duration = Duration::from_secs(1);
 
@@ -75,6 +75,10 @@ impl Watch {
         let (mut watch, deadline) = (TreeWatch::default(), Instant::now() + REPORT_BUDGET);
         for report in reports.iter_mut().filter(|it| it.contents() != DataContents::External) {
             let volume = dir.join(&report.name);
+            // A replicated volume always counts as data, and a report must not wait for its device.
+            if link::is_link(&volume.join(DATA)) {
+                continue;
+            }
             // A volume with `nocopy` may lack the mark.
             let is_kept = || Record::read(&volume).is_ok_and(|it| it.labels.contains_key(KEPT_LABEL));
             if volume.join(FILE).exists() || (report.contents() == DataContents::Empty && is_kept()) {

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::storage::{
     usage,
-    volumes::{CAPTURE, DATA, host_directories::HIDDEN_PREFIX},
+    volumes::{CAPTURE, DATA, host_directories::HIDDEN_PREFIX, link},
 };
 use proto::error_chain::Chain;
 use std::{cell::Cell, path::PathBuf, time::Instant};
@@ -105,7 +105,7 @@ impl VolumeCopies {
         names.retain(|name| {
             let dir = self.volumes.named.join(name);
             let is_known = self.mirrors().captures.contains_key(name);
-            let is_gone = !name.starts_with(HIDDEN_PREFIX) && !dir.join(DATA).exists();
+            let is_gone = !name.starts_with(HIDDEN_PREFIX) && !link::is_present(&dir.join(DATA));
             (is_known || dir.join(CAPTURE).exists()) && (is_gone || space::is_full(&dir))
         });
         names

@@ -14,7 +14,7 @@ use super::{
     labels_with_owner, remove_durably, rename_durably, staging::COMPLETE, sync_entry,
 };
 use crate::storage::volumes::{
-    DATA, PROJECT, REMOVING, Volumes, host_directories::directory_name, import_mark::ImportMark, local,
+    DATA, PROJECT, REMOVING, Volumes, host_directories::directory_name, import_mark::ImportMark, link, local,
     locked, put_back, record::Record, removal_mark, remove_copies, report::is_missing, standalone_mark,
 };
 use proto::{
@@ -83,6 +83,8 @@ impl VolumeCopies {
         let _lock = locked(&dir).map_err(failed)?;
         put_back(&dir).map_err(failed)?;
         if !is_committed {
+            // A conversion may have held the lock.
+            check_plain(&dir, name)?;
             if !staging.join(COMPLETE).exists() || !staging.join(DATA).is_dir() {
                 return Err(VolumeStepError::Incomplete(name.to_owned()));
             }
@@ -175,7 +177,8 @@ impl VolumeCopies {
     }
 
     /// Like [`Self::local_dir`], but also fails if the volume's data cannot be renamed into another volume.
-    pub(super) fn replaceable_dir(&self, name: &str) -> Result<PathBuf> {
+    pub(in crate::storage::volumes) fn replaceable_dir(&self, name: &str) -> Result<PathBuf> {
+        check_plain(&self.dir(name)?, name)?;
         let dir = self.local_dir(name)?;
         if local::leaves_mount(&self.volumes.named, &Path::new(&directory_name(name)).join(DATA)) {
             return Err(VolumeStepError::Relocated(name.to_owned()));
@@ -285,6 +288,11 @@ impl Volumes {
     }
 }
 
+/// Fails for a replicated volume.
+fn check_plain(dir: &Path, name: &str) -> Result<()> {
+    if link::is_link(&dir.join(DATA)) { Err(VolumeStepError::Replicated(name.to_owned())) } else { Ok(()) }
+}
+
 /// Renames the data of one locked volume into another.
 fn move_data(from: &Path, to: &Path, check_unused: CheckUnused) -> Result<()> {
     let (data, kept, failed) = (from.join(DATA), to.join(DATA), disk_error(from));
@@ -298,7 +306,10 @@ fn move_data(from: &Path, to: &Path, check_unused: CheckUnused) -> Result<()> {
 }
 
 /// Durably prepares a directory without `_data` to become a new volume.
-fn initialize(dir: &Path, mut labels: BTreeMap<String, String>) -> io::Result<()> {
+pub(in crate::storage::volumes) fn initialize(
+    dir: &Path,
+    mut labels: BTreeMap<String, String>,
+) -> io::Result<()> {
     // A plain `volume prune` would remove it.
     labels.remove(ANONYMOUS_LABEL);
     clear(dir)?;
@@ -307,7 +318,7 @@ fn initialize(dir: &Path, mut labels: BTreeMap<String, String>) -> io::Result<()
 }
 
 /// Removes the remains of an earlier volume from a directory without `_data`.
-fn clear(dir: &Path) -> io::Result<()> {
-    remove_tree(&dir.join(REMOVING)).and_then(|()| remove_copies(dir))?;
+pub(in crate::storage::volumes) fn clear(dir: &Path) -> io::Result<()> {
+    link::remove(&dir.join(REMOVING)).and_then(|()| remove_copies(dir))?;
     ImportMark::remove(dir).and_then(|()| standalone_mark::clear(dir))
 }

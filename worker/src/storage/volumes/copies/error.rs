@@ -31,6 +31,17 @@ pub enum VolumeStepError {
          a snapshot with --as, or use `shoal volume export`"
     )]
     Relocated(String),
+    /// The volume's data is on a replicated device.
+    #[error(
+        "volume `{0}` is replicated, so it cannot be replaced or moved: run `shoal volume update --replication off {0}`, \
+         and try again"
+    )]
+    Replicated(String),
+    /// The volume's replicated device is not mounted.
+    #[error(
+        "the replicated device of volume `{0}` is not mounted on the node: check `shoal volume ls --cluster`, and try again"
+    )]
+    Unmounted(String),
     /// The host directory is not the one that tasks wrote to.
     #[error(transparent)]
     Directory(Box<dyn Error + Send + Sync>),

@@ -17,7 +17,7 @@ mod error;
 #[cfg(test)]
 mod host_tests;
 mod in_place;
-mod single_file;
+pub(super) mod single_file;
 mod space;
 mod staging;
 mod stream;
@@ -25,13 +25,14 @@ mod stream;
 mod tests;
 mod tracked_files;
 
+pub(super) use commit::{clear, initialize};
 pub use error::VolumeStepError;
 
 use super::{
     CAPTURE, DATA, Volumes,
     host_directories::{HIDDEN_PREFIX, MOVED_FROM_LABEL},
     import_mark::ImportMark,
-    named,
+    link, named,
     record::Record,
 };
 use crate::{OwnEvents, storage::usage};
@@ -53,7 +54,7 @@ use tokio_util::sync::CancellationToken;
 use worker_files::mirror::Sender;
 
 /// The mirror's state directory, next to the `_data` of a copy.
-const MIRROR_STATE: &str = "mirror";
+pub(super) const MIRROR_STATE: &str = "mirror";
 
 type Result<T> = std::result::Result<T, VolumeStepError>;
 
@@ -110,7 +111,7 @@ impl VolumeCopies {
     }
 
     /// Returns the directory or single file of an existing local volume, with symlinks resolved.
-    fn locate(&self, name: &str) -> Result<PathBuf> {
+    pub(super) fn locate(&self, name: &str) -> Result<PathBuf> {
         let resolve = |path: &Path| {
             fs::canonicalize(path).map_err(|error| match error.kind() {
                 io::ErrorKind::NotFound => VolumeStepError::NotFound(name.to_owned()),
@@ -142,7 +143,7 @@ impl VolumeCopies {
     }
 
     /// Returns the directory of a volume, which may not exist. A host path is also found by that directory's name.
-    fn dir(&self, name: &str) -> Result<PathBuf> {
+    pub(super) fn dir(&self, name: &str) -> Result<PathBuf> {
         if !is_host_path(name) {
             let visible = name.strip_prefix('.').filter(|_| name.starts_with(HIDDEN_PREFIX));
             named::check(visible.unwrap_or(name), &VolumeOptions::default())?;
@@ -153,6 +154,7 @@ impl VolumeCopies {
     /// Like [`Self::dir`], but fails for the volume of a plugin, or of a device other than a host directory.
     fn local_dir(&self, name: &str) -> Result<PathBuf> {
         let dir = self.dir(name)?;
+        link::check_mounted(&dir.join(DATA)).map_err(|_| VolumeStepError::Unmounted(name.to_owned()))?;
         let kind = if dir.join(DATA).is_dir() {
             let record = Record::read(&dir).map_err(disk_error(&dir))?;
             (record.device.is_some() && record.host_directory().is_none() || record.plugin.is_some())
@@ -172,7 +174,7 @@ impl VolumeCopies {
 
 /// Returns the labels for a copy of the volume in `dir`. An import's owner becomes a label, because the cluster would prefer a
 /// copy with an import mark to others.
-fn labels_with_owner(dir: &Path) -> io::Result<BTreeMap<String, String>> {
+pub(super) fn labels_with_owner(dir: &Path) -> io::Result<BTreeMap<String, String>> {
     let record = Record::read(dir)?;
     let mut labels = record.labels.clone();
     labels.extend(record.host_directory().map(|path| (MOVED_FROM_LABEL.to_owned(), path.to_owned())));
@@ -188,7 +190,7 @@ fn size(path: &Path) -> Result<u64> {
         .map_err(disk_error(path))
 }
 
-fn create_dir(dir: &Path, mode: u32) -> Result<()> {
+pub(super) fn create_dir(dir: &Path, mode: u32) -> Result<()> {
     DirBuilder::new().recursive(true).mode(mode).create(dir).map_err(disk_error(dir))
 }
 
@@ -199,16 +201,16 @@ fn entries(dir: &Path) -> Vec<String> {
 }
 
 /// Makes the creation or removal of a directory entry durable.
-fn sync_entry(path: &Path) -> io::Result<()> {
+pub(super) fn sync_entry(path: &Path) -> io::Result<()> {
     File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
-fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
+pub(super) fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to).and_then(|()| sync_entry(to)).and_then(|()| sync_entry(from))
 }
 
 /// Removes a file, if it exists.
-fn remove_durably(file: &Path) -> io::Result<()> {
+pub(super) fn remove_durably(file: &Path) -> io::Result<()> {
     match fs::remove_file(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed.and_then(|()| sync_entry(file)),

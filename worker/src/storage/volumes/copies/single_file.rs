@@ -9,7 +9,7 @@ use std::{
 };
 
 /// Copies a file into a directory, which is created if needed.
-pub(super) fn wrap(file: &Path, directory: &Path) -> io::Result<()> {
+pub(in crate::storage::volumes) fn wrap(file: &Path, directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     File::create(directory.join(FILE_MARK))?;
     copy(file, &directory.join(FILE_NAME))

@@ -16,7 +16,7 @@ mod tests;
 mod tracked;
 
 use super::{
-    DATA, MAKING, PROJECT, TransferError, Volumes, local, locked, named, sync,
+    DATA, MAKING, PROJECT, TransferError, Volumes, link, local, named, sync,
     transfer::{disk_error, extract},
 };
 use listing::Listing;
@@ -69,9 +69,8 @@ impl Seed {
     /// Makes the archive the current version of a named volume, unless the volume holds data. Then removes the unchanged
     /// other versions, if `are_others_unused`.
     pub(crate) fn fill_named(&self, are_others_unused: impl FnOnce() -> bool) -> Result<(), TransferError> {
-        let dir = self.data.parent().unwrap_or(&self.data);
-        let failed = disk_error(dir);
-        let _lock = locked(dir).map_err(failed)?;
+        let (_lock, contents) = self.lock()?;
+        let (dir, data, failed) = (contents.as_path(), contents.join(DATA), disk_error(&contents));
         let Some((digest, archive)) = &self.archive else { return Ok(()) };
         self.add_missing_mark(dir, digest, archive)?;
         let (mut current, wanted) = (current(dir), dir.join(PROJECT).join(digest.as_str()));
@@ -79,7 +78,7 @@ impl Seed {
         if held != digest.as_str() && !has_data(dir, &current) {
             if current.exists() && !current.ends_with(&held) {
                 // A restore has replaced the data, so the version's name must become free.
-                let inode = fs::metadata(&self.data).map_err(failed)?.ino();
+                let inode = fs::metadata(&data).map_err(failed)?.ino();
                 let restored = current.with_file_name(format!("restored-{inode}"));
                 fs::rename(&current, &restored).map_err(failed)?;
                 current = restored;
@@ -95,8 +94,14 @@ impl Seed {
             }
             // A container may have written during the extraction.
             if !has_data(dir, &current) {
-                fs::rename(&self.data, current.join(DATA)).map_err(failed)?;
-                fs::rename(wanted.join(DATA), &self.data).and_then(|()| sync(dir)).map_err(failed)?;
+                let (old, new) = (current.join(DATA), wanted.join(DATA));
+                let swapped = if link::is_link(&self.data) {
+                    // Nothing recreates a missing `_data` on a replicated device.
+                    link::exchange(&new, &data).and_then(|()| fs::rename(&new, &old))
+                } else {
+                    fs::rename(&data, &old).and_then(|()| fs::rename(&new, &data))
+                };
+                swapped.and_then(|()| sync(dir)).map_err(failed)?;
             }
         }
         if are_others_unused() { prune(dir).map_err(failed) } else { Ok(()) }
@@ -109,32 +114,37 @@ impl Seed {
         digest: &ContentDigest,
         archive: &File,
     ) -> Result<(), TransferError> {
-        let (making, failed) = (dir.join(MAKING), disk_error(dir));
-        if SeedMark::read(&self.data).is_some() || local::is_empty(&self.data).map_err(failed)? {
+        let (data, making, failed) = (dir.join(DATA), dir.join(MAKING), disk_error(dir));
+        if SeedMark::read(&data).is_some() || local::is_empty(&data).map_err(failed)? {
             return Ok(());
         }
         let held = held_version(dir);
         if held != EMPTY {
-            return SeedMark::write(&self.data, &held, &read_listing(&current(dir))).map_err(failed);
+            return SeedMark::write(&data, &held, &read_listing(&current(dir))).map_err(failed);
         }
         remove_tree(&making).map_err(failed)?;
         let listing = self.unpack(archive, &making)?;
-        if listing.matches(&self.data) {
-            SeedMark::write(&self.data, digest.as_str(), &listing).map_err(failed)?;
+        if listing.matches(&data) {
+            SeedMark::write(&data, digest.as_str(), &listing).map_err(failed)?;
         }
         remove_tree(&making).map_err(failed)
     }
 
     /// Gives a named volume without data to the container's user, since a reader with another user may have filled it.
     pub(crate) fn make_writable(&self) -> Result<(), TransferError> {
-        let dir = self.data.parent().unwrap_or(&self.data);
-        let failed = disk_error(dir);
-        let _lock = locked(dir).map_err(failed)?;
-        let can_write = [0, fs::metadata(&self.data).map_err(failed)?.uid()].contains(&self.owner.0);
+        let (_lock, contents) = self.lock()?;
+        let (dir, data, failed) = (contents.as_path(), contents.join(DATA), disk_error(&contents));
+        let can_write = [0, fs::metadata(&data).map_err(failed)?.uid()].contains(&self.owner.0);
         if can_write || has_data(dir, &current(dir)) {
             return Ok(());
         }
-        self.stamp_tree(&self.data).map_err(failed)
+        self.stamp_tree(&data).map_err(failed)
+    }
+
+    /// Locks the volume, and returns the directory that contains its real `_data`.
+    fn lock(&self) -> Result<(File, PathBuf), TransferError> {
+        let dir = self.data.parent().unwrap_or(&self.data);
+        link::lock_contents(dir).map_err(disk_error(dir))
     }
 
     /// Descends by file descriptor, because a running container can replace a directory with a link.
@@ -173,7 +183,9 @@ impl Volumes {
             return self.moved_path(name).map(|_| ProjectVolume { digest: String::new(), has_data: true });
         }
         named::check(name, &VolumeOptions::default()).ok()?;
-        let dir = Some(self.named.join(name)).filter(|dir| dir.join(DATA).is_dir())?;
+        let dir = Some(self.named.join(name)).filter(|dir| link::is_present(&dir.join(DATA)))?;
+        // Behind a dangling link nothing is readable, which counts as data.
+        let dir = link::content_dir(&dir);
         let digest = Some(held_version(&dir)).filter(|name| name != EMPTY).unwrap_or_default();
         Some(ProjectVolume { digest, has_data: has_data(&dir, &current(&dir)) })
     }

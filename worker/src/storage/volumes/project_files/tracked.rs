@@ -2,7 +2,7 @@
 
 use super::{Seed, current, held_version, read_listing};
 use crate::storage::volumes::{
-    DATA, MAKING, TransferError, Volumes, delivery::Delivery, locked, named, transfer::disk_error,
+    DATA, MAKING, TransferError, Volumes, delivery::Delivery, link, named, transfer::disk_error,
 };
 use proto::{
     file_list,
@@ -21,9 +21,8 @@ impl Seed {
     /// down, so the client reports it, from [`Volumes::undelivered`].
     pub(crate) fn deliver(&self, options: &Tracked) -> Result<(), TransferError> {
         let Some((digest, archive)) = &self.archive else { return Ok(()) };
-        let dir = self.data.parent().unwrap_or(&self.data);
-        let (source, failed) = (dir.join(MAKING), disk_error(dir));
-        let _lock = locked(dir).map_err(failed)?;
+        let (_lock, dir) = self.lock()?;
+        let (source, failed) = (dir.join(MAKING), disk_error(&dir));
         let delivery = Delivery {
             overwrite: options.overwrite.clone(),
             keep: options.keep.clone(),
@@ -75,6 +74,7 @@ impl Volumes {
         let data = self
             .tracked_destination(&files.source)
             .ok_or_else(|| io::Error::other("it has moved as part of a parent directory"))?;
+        link::check_mounted(&data).map_err(io::Error::other)?;
         let plan = delivery(&data).check(&wanted)?;
         let text = |path: &PathBuf| path.display().to_string();
         let dropped = plan.remove.iter().chain(&plan.conflicts).filter(|path| !wanted.contains_key(*path));
@@ -89,11 +89,12 @@ impl Volumes {
 }
 
 fn delivery(data: &Path) -> Delivery {
-    let dir = data.parent().unwrap_or(data);
+    let data = link::resolve(data);
+    let dir = data.parent().unwrap_or(&data);
     let version = Some(current(dir)).filter(|version| version.ends_with(held_version(dir)));
     Delivery {
         inherits_owners: true,
         seeded: version.map(|version| read_listing(&version).into_contents()).unwrap_or_default(),
-        ..Delivery::new(data)
+        ..Delivery::new(&data)
     }
 }

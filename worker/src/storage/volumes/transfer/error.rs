@@ -1,6 +1,6 @@
 //! Failures of a volume's export or import.
 
-use crate::ledger::LedgerError;
+use crate::{ledger::LedgerError, storage::volumes::link::Unmounted};
 use proto::model::mount::MountError;
 use std::{
     io,
@@ -22,6 +22,12 @@ pub(crate) enum TransferError {
     NotLocal(String),
     #[error("its directory is a mount point or a symbolic link: extract the archive there with tar")]
     Relocated,
+    #[error(
+        "it is replicated: import under another name, or first run `shoal volume update --replication off`"
+    )]
+    Replicated,
+    #[error(transparent)]
+    Unmounted(#[from] Unmounted),
     #[error(
         "it is not empty: import under another name or on another node, or replace its data with a snapshot using \
          'shoal volume restore'"

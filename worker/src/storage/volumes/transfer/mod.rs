@@ -13,8 +13,8 @@ pub(super) use error::disk_error;
 pub(super) use extract::extract;
 
 use super::{
-    DATA, MOVING, REMOVING, Volumes, import_mark::ImportMark, local, locked, named, put_back, record::Record,
-    remove_copies, standalone_mark, sync,
+    DATA, MOVING, REMOVING, Volumes, import_mark::ImportMark, link, local, locked, named, put_back,
+    record::Record, remove_copies, standalone_mark, sync,
 };
 use nix::{
     errno::Errno,
@@ -90,6 +90,7 @@ impl Volumes {
     fn local_dir(&self, name: &str) -> Result<PathBuf, TransferError> {
         named::check(name, &VolumeOptions::default())?;
         let dir = self.named.join(name);
+        link::check_mounted(&dir.join(DATA))?;
         if dir.join(DATA).is_dir() {
             check_local(&dir)?;
         } else if let Some(plugin) = self.plugins.owners(name).pop() {
@@ -130,7 +131,7 @@ fn commit(dir: &Path, staged: &Path, stack: Option<&str>, users: Users) -> Resul
     let _lock = locked(dir).map_err(failed)?;
     put_back(dir).map_err(failed)?;
     check_vacant(dir, DATA, users)?;
-    remove_tree(&removing).and_then(|()| remove_copies(dir)).map_err(failed)?;
+    link::remove(&removing).and_then(|()| remove_copies(dir)).map_err(failed)?;
     let is_new = !data.is_dir();
     if is_new {
         Record::default().replace(dir).and_then(|()| standalone_mark::set(dir)).map_err(failed)?;
@@ -166,6 +167,9 @@ fn check_vacant(dir: &Path, content: &str, users: Users) -> Result<(), TransferE
     let users = users()?;
     if !users.is_empty() {
         return Err(TransferError::InUse(users));
+    }
+    if link::is_link(&dir.join(DATA)) {
+        return Err(TransferError::Replicated);
     }
     if local::is_relocated(dir) {
         return Err(TransferError::Relocated);
