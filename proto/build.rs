@@ -32,6 +32,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "log_search",
         "monitoring",
         "plugin",
+        "replication",
         "trust",
         "volume_agent",
         "volume_backups",
