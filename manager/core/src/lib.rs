@@ -18,6 +18,7 @@
 //! | [`scheduler`] | which node a task goes to, or why to none |
 //! | [`volumes`] | where data is, and where tasks must run to find it |
 //! | [`backups`] | snapshots, restores and moves of volumes |
+//! | [`replication`] | which volumes are replicated, where, and when they fail over |
 //! | [`alerts`] | when an incident fires and resolves, and which channels are notified |
 //! | [`rebalancer`] | which tasks move to another node |
 //! | [`autoscaler`] | how many replicas a service needs |
@@ -75,6 +76,7 @@ pub mod rebalancer;
 pub mod reconcile;
 pub mod releases;
 pub mod replacement;
+pub mod replication;
 pub mod requests;
 pub mod routes;
 pub mod scheduler;

@@ -91,6 +91,9 @@ fn fingerprint(state: &State) -> u64 {
         .for_each(|set| (set.id, set.node, &set.labels, set.replacements.len()).hash(&mut hasher));
     backups.policies.values().for_each(|stored| stored.since.hash(&mut hasher));
     backups.default_policy.as_ref().map(|stored| stored.since).hash(&mut hasher);
+    // The nodes keep the records of their groups.
+    backups.replication.default_enabled.hash(&mut hasher);
+    backups.replication.policies.iter().for_each(|(name, it)| (name, it.enabled).hash(&mut hasher));
     hasher.finish()
 }
 

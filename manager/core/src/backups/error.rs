@@ -203,6 +203,36 @@ pub enum BackupError {
     Switching,
     #[error("the operation has finished, or is in another phase")]
     WrongPhase,
+    #[error("volume replication needs feature level 14: upgrade all managers, and finalize the upgrade")]
+    NoReplication,
+    #[error("a failover needs three managers, and the cluster has {0}: add more with `shoal node promote`")]
+    TooFewManagers(usize),
+    #[error("only an admin may set the cluster's default for volume replication")]
+    ReplicationDenied,
+    #[error(
+        "the replication of volume {volume} is set by stack {stack}: remove x-replication from one of the two stacks"
+    )]
+    ReplicationTaken { volume: String, stack: String },
+    #[error("node {node} cannot store a replicated volume: {cause}")]
+    NoDrbd { node: String, cause: String },
+    #[error(
+        "volume {volume} cannot fail over with service {service}: it needs a service that is not global, constraints that two nodes meet, and a mount without x-anywhere or a name that depends on the node or task"
+    )]
+    NoFailover { volume: String, service: Name },
+    #[error(
+        "volume {on} is mounted together with {off}, and cannot fail over without it: replicate both, set one to follow the default, or set x-anywhere on the mount of {off}"
+    )]
+    MixedReplication { on: String, off: String },
+    #[error(
+        "host directory {0} must fail over too, but is outside the project: move it into a replicated volume with `shoal volume update --replication on {0}`, or set x-anywhere on its mount"
+    )]
+    UnreplicatedDirectory(String),
+    #[error("node {node} has its own volume {volume}: give each replica its own volume name, or add a node")]
+    StandbyOccupied { volume: String, node: String },
+    #[error(
+        "cannot convert replicated volume {volume} back for this operation: {cause}; fix that, or restore it to another node with `shoal volume restore --node NODE`"
+    )]
+    StillReplicated { volume: String, cause: String },
 }
 
 /// The class of a [`BackupError`], which selects its status code.
@@ -236,9 +266,11 @@ impl BackupError {
             | Self::InvalidPolicy { .. }
             | Self::Node(_)
             | Self::AmbiguousSnapshot(_) => ErrorKind::Invalid,
-            Self::Denied(_) | Self::StackDenied(_) | Self::HostDenied(_) | Self::DefaultDenied => {
-                ErrorKind::Denied
-            }
+            Self::Denied(_)
+            | Self::StackDenied(_)
+            | Self::HostDenied(_)
+            | Self::DefaultDenied
+            | Self::ReplicationDenied => ErrorKind::Denied,
             _ => ErrorKind::Precondition,
         }
     }

@@ -16,8 +16,14 @@ use crate::{
             nodes::hostname,
             tasks::{is_live, is_lost},
         },
-        invariants::holds::{held_volumes, is_holding},
-        records::backups::{Operation, OperationKind, Phase},
+        invariants::{
+            holds::{held_volumes, is_fenced, is_holding},
+            replication::{awaits_replication, is_restored, stops_tasks},
+        },
+        records::{
+            backups::{Operation, OperationKind, Phase},
+            volumes::Status,
+        },
     },
 };
 use proto::model::{
@@ -92,6 +98,12 @@ pub(crate) fn decide(state: &State, now: Timestamp, liveness: &Liveness, ids: &m
             }
         }
     }
+    for task in stopped_by_replication(state).into_iter().filter(|task| is_live(task)) {
+        slots.insert((task.service, task.slot));
+        if task.spec.mode.is_job() && is_fenced(state, task) {
+            decision.propose(None, [Change::SetDesired { task: task.id, desired: DesiredState::Shutdown }]);
+        }
+    }
     for (id, key) in slots {
         let Some(service) = state.service(id).filter(|it| !it.removing && !it.spec.mode.is_job()) else {
             continue;
@@ -103,6 +115,23 @@ pub(crate) fn decide(state: &State, now: Timestamp, liveness: &Liveness, ids: &m
         decision.propose(unchanged(service), changes);
     }
     decision
+}
+
+/// Returns the tasks that replication groups hold, and those on former primaries, with duplicates.
+fn stopped_by_replication(state: &State) -> Vec<&Task> {
+    let mut tasks = Vec::new();
+    for group in state.backups().replication.groups.values() {
+        for (name, &stage) in &group.volumes {
+            if stops_tasks(group, stage) && !is_restored(state, group) {
+                tasks.extend(tasks_using(state, name, group.pair.primary.node));
+            }
+            for old in state.volumes_named(name).filter(|copy| copy.status == Status::Abandoned) {
+                tasks
+                    .extend(tasks_using(state, name, old.node).into_iter().filter(|it| is_fenced(state, it)));
+            }
+        }
+    }
+    tasks
 }
 
 /// Returns a node that an operation needs, and that is down or removed. After its final pass, a move no longer needs the source.
@@ -124,7 +153,9 @@ fn time_limit(state: &State, operation: &Operation) -> Option<(Duration, BackupE
         Phase::Running if operation.is_scheduled && operation.stack.is_some() => {
             Some((STACK_CAPTURE_TIMEOUT, timed_out()))
         }
-        Phase::Queued if awaits_retirement(state, operation) => Some((RENAME_TIMEOUT, timed_out())),
+        Phase::Queued if awaits_retirement(state, operation) && !awaits_replication(state, operation) => {
+            Some((RENAME_TIMEOUT, timed_out()))
+        }
         Phase::Switching if overwritten_directory(state, operation).is_some() => {
             Some((FINAL_PASS_TIMEOUT, timed_out()))
         }

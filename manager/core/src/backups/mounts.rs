@@ -15,13 +15,13 @@ use proto::model::{BackupMode, BackupPolicy, NodeId, Task, TaskId, stack::stack_
 use std::collections::BTreeSet;
 
 /// Returns the tasks that may have a container on a copy. Preflight tasks never start one.
-pub(super) fn tasks_using<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<&'a Task> {
+pub(crate) fn tasks_using<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<&'a Task> {
     let tasks = state.tasks_on(node).map(|task| &**task).filter(|task| holds_node(task) && !task.preflight);
     tasks.filter(|task| Mounter::of(state, task, node).mounts(name)).collect()
 }
 
 /// Returns the slots that run on a copy or are bound to it, with duplicates.
-pub(super) fn mounters<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<Mounter<'a>> {
+pub(crate) fn mounters<'a>(state: &'a State, name: &str, node: NodeId) -> Vec<Mounter<'a>> {
     let nested =
         with_nested(state, name, node).into_iter().map(|it| it.name.as_str()).filter(|it| *it != name);
     let bound =
@@ -39,7 +39,7 @@ pub(super) fn service_names(mounters: &[Mounter<'_>]) -> Vec<String> {
 }
 
 /// Returns whether one of the slots writes data to a volume that it has to find again.
-pub(super) fn keeps_data(mounters: &[Mounter<'_>], name: &str) -> bool {
+pub(crate) fn keeps_data(mounters: &[Mounter<'_>], name: &str) -> bool {
     mounters
         .iter()
         .any(|it| it.mounts_of(name).any(|(_, mount)| !mount.read_only && Claim::of(mount).is_some()))

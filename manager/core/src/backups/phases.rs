@@ -9,6 +9,7 @@ use super::{
 use crate::state::{
     State, Transaction,
     derived::tasks::is_lost,
+    invariants::replication::awaits_replication,
     records::backups::{
         BackupChange, BackupSet, Operation, OperationId, OperationKind, OperationVolume, Part, Phase,
         Retirement,
@@ -28,12 +29,14 @@ pub(super) fn find(state: &State, id: OperationId) -> Result<&Operation, BackupE
     state.backups().operation(id).ok_or_else(|| BackupError::NoOperation(id.to_string()))
 }
 
-/// Returns whether a queued operation may run: no earlier one has its volumes, and no old copy is in the way on its target.
+/// Returns whether a queued operation may run: no earlier one and no replication group has its volumes,
+/// and no old copy is in the way on its target.
 pub fn may_begin(state: &State, operation: &Operation) -> bool {
     let is_earlier =
         |other: &Operation| other.sequence < operation.sequence && other.conflicts_with(operation);
     !state.backups().active().any(is_earlier)
         && !awaits_retirement(state, operation)
+        && !awaits_replication(state, operation)
         && !awaits_after_hook(state, operation)
 }
 
@@ -185,7 +188,7 @@ pub fn nodes_with_leftovers(operation: &Operation) -> BTreeSet<NodeId> {
 
 /// Returns the changes that finish an operation without a switch. An interrupted one may have committed data, which no task may
 /// find on a new node.
-pub(super) fn end(
+pub(crate) fn end(
     operation: &Operation,
     error: Option<String>,
     mut notes: Vec<String>,

@@ -60,7 +60,7 @@ pub struct Planned {
     pub warnings: Vec<String>,
 }
 
-pub(super) fn check_name(name: &str) -> Result<(), BackupError> {
+pub(crate) fn check_name(name: &str) -> Result<(), BackupError> {
     if is_volume_name(name) && name.len() <= NAME_BYTES_MAX
         || name.len() <= PATH_BYTES_MAX && normalize(name) == name
     {

@@ -76,7 +76,7 @@ pub(super) fn stored_policy<'a>(state: &'a State, name: &str, node: NodeId) -> O
 }
 
 /// Returns whether a copy is a whole volume on the disk of a node that can copy it.
-pub(super) fn is_copyable(state: &State, copy: &VolumeRecord) -> bool {
+pub(crate) fn is_copyable(state: &State, copy: &VolumeRecord) -> bool {
     copy.contents != Contents::External
         && is_volume(state, copy)
         && (!copy.is_host_directory() || state.manages_directories(copy.node))
@@ -91,9 +91,15 @@ pub(super) fn needs_request(state: &State, copy: &VolumeRecord) -> bool {
         && policy_of(state, &copy.name, copy.node).is_none_or(|policy| policy.cron.is_none())
 }
 
-/// Returns whether `node drain --move-volumes` moves a copy.
+/// Returns whether `node drain --move-volumes` moves a copy. One with a standby switches over instead.
 pub fn moves_with_node(state: &State, copy: &VolumeRecord) -> bool {
-    (!is_host_path(&copy.name) || is_copyable(state, copy)) && !needs_request(state, copy)
+    (!is_host_path(&copy.name) || is_copyable(state, copy))
+        && !needs_request(state, copy)
+        && state
+            .backups()
+            .replication
+            .group_of(&copy.name, copy.node)
+            .is_none_or(|it| it.pair.standby.is_none())
 }
 
 /// Sets or removes the policy of a volume or, if `volume` is empty, the default. Also returns warnings.

@@ -40,11 +40,11 @@ use proto::model::{
 use std::{collections::BTreeSet, sync::Arc};
 
 /// How many nodes are tried for an operation without a target. Each trial runs the scheduler.
-const TRIALS_MAX: usize = 32;
+pub(crate) const TRIALS_MAX: usize = 32;
 
 /// Returns a volume, followed by those that are mounted together with it on a node, transitively. Host directories that
 /// [need a request](needs_request) follow only each other.
-pub(super) fn group(state: &State, name: &str, node: NodeId) -> Vec<String> {
+pub(crate) fn group(state: &State, name: &str, node: NodeId) -> Vec<String> {
     let is_requested = state.volume(name, node).is_some_and(|copy| needs_request(state, copy));
     let (mut names, mut queue) = (vec![name.to_owned()], mounters(state, name, node));
     while let Some(mounter) = queue.pop() {
@@ -114,12 +114,12 @@ pub(super) fn candidates(state: &State, operation: &Operation) -> Vec<NodeId> {
     nodes.iter().take(TRIALS_MAX).map(|node| node.id).collect()
 }
 
-fn moved_slots<'a>(state: &'a State, operation: &Operation) -> Vec<Mounter<'a>> {
+pub(crate) fn moved_slots<'a>(state: &'a State, operation: &Operation) -> Vec<Mounter<'a>> {
     operation.volumes.iter().flat_map(|it| mounters(state, &it.name, operation.source)).collect()
 }
 
 /// Checks that the target of one part of a restore or move can take the volumes, and run their services.
-pub(super) fn check(state: &State, operation: &Operation, now: Timestamp) -> Result<(), BackupError> {
+pub(crate) fn check(state: &State, operation: &Operation, now: Timestamp) -> Result<(), BackupError> {
     let (source, target) = (operation.source, operation.target);
     check_node(state, target)?;
     if let Some(name) = operation.new_name() {

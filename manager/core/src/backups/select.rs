@@ -34,11 +34,11 @@ pub(super) fn check_node(state: &State, node: NodeId) -> Result<(), BackupError>
     if state.probes_paths(node) { Ok(()) } else { Err(BackupError::OldNode(hostname(state, node))) }
 }
 
-pub(super) fn is_ready(state: &State, node: NodeId) -> bool {
+pub(crate) fn is_ready(state: &State, node: NodeId) -> bool {
     state.node(node).is_some_and(|node| node.status.state == NodeState::Ready)
 }
 
-pub(super) fn check_admin(user: Option<&User>, directory: &str) -> Result<(), BackupError> {
+pub(crate) fn check_admin(user: Option<&User>, directory: &str) -> Result<(), BackupError> {
     if user.is_none_or(|user| user.level >= UserRole::Admin) {
         Ok(())
     } else {
@@ -58,12 +58,12 @@ pub(super) fn check_directories(state: &State, name: &str, node: NodeId) -> Resu
 }
 
 /// Rejects a host path that is only a part of a volume.
-pub(super) fn check_whole(state: &State, name: &str, node: NodeId) -> Result<(), BackupError> {
+pub(crate) fn check_whole(state: &State, name: &str, node: NodeId) -> Result<(), BackupError> {
     let root = root_of(state, name, node).filter(|root| root.name != name);
     root.map_or(Ok(()), |root| Err(BackupError::Nested { path: name.to_owned(), root: root.name.clone() }))
 }
 
-pub(super) fn check_access(state: &State, user: Option<&User>, volume: &str) -> Result<(), BackupError> {
+pub(crate) fn check_access(state: &State, user: Option<&User>, volume: &str) -> Result<(), BackupError> {
     let is_used = state.volumes_named(volume).any(|copy| copy.status == Status::Used);
     let mut current = state.volumes_named(volume).filter(|copy| !is_used || copy.status == Status::Used);
     if current.any(|copy| needs_request(state, copy)) {
@@ -77,7 +77,7 @@ pub(super) fn check_access(state: &State, user: Option<&User>, volume: &str) -> 
 }
 
 /// Returns whether a user may reach an owner's snapshots. The name is not enough, since it may have passed to another stack.
-pub(super) fn owns(user: Option<&User>, owner: &Owner) -> bool {
+pub(crate) fn owns(user: Option<&User>, owner: &Owner) -> bool {
     user.is_none_or(|user| {
         user.stacks.is_empty() || matches!(owner, Owner::Stack(stack) if user.has_stack(stack))
     })

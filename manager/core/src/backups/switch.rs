@@ -8,7 +8,6 @@ use super::{
     transaction,
 };
 use crate::{
-    queries::host_directories::with_nested,
     state::{
         Change, Expect, ObjectId, State, Transaction,
         derived::{claims::named_sources, nodes::hostname},
@@ -16,10 +15,13 @@ use crate::{
             backups::{
                 BackupChange, Operation, OperationId, OperationKind, OperationVolume, Phase, Retirement,
             },
-            volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord},
+            volumes::{Status, Storage, VolumeChange, VolumeRecord},
         },
     },
-    volumes::check_removal,
+    volumes::{
+        check_removal,
+        rebinding::{record, relocate, used_record},
+    },
 };
 use proto::model::{
     MountKind, NodeId, Timestamp,
@@ -216,49 +218,21 @@ pub(super) fn volume_changes(state: &State, operation: &Operation) -> Vec<Volume
     let (from, to, mut changes) = (operation.source, operation.target, Vec::new());
     for volume in &operation.volumes {
         let name = operation.target_name(volume);
-        let is_declared_external = state.volumes_named(name).any(|copy| copy.is_declared_external);
-        // A used copy is required to exist, so no task starts on an empty one.
-        let new = record(state, name, to, &volume.owner, Status::Used);
-        let Some(mut new) = new.map(|new| VolumeRecord { is_declared_external, ..new }) else { continue };
+        let Some(new) = used_record(state, name, to, &volume.owner) else { continue };
         if from == to || operation.new_name().is_some() {
             changes.push(VolumeChange::Put(new));
-            continue;
-        }
-        if is_host_path(name) || state.volumes_named(name).any(|copy| copy.storage != Storage::Named) {
-            (new.storage, new.is_provided) = (Storage::Moved, false);
-        }
-        changes.extend([VolumeChange::Put(new), VolumeChange::Replace { name: name.to_owned(), from, to }]);
-        for part in with_nested(state, name, from) {
-            if operation.names().all(|whole| whole != part.name)
-                && part.storage == Storage::Named
-                && part.status != Status::Abandoned
-            {
-                let new = record(state, &part.name, to, &part.owner, part.status);
-                changes.extend(new.map(|new| VolumeChange::Put(VolumeRecord { is_provided: false, ..new })));
-                changes.push(VolumeChange::Replace { name: part.name.clone(), from, to });
-            }
+        } else {
+            changes.extend(relocate(state, new, from, &|part| operation.names().any(|whole| whole == part)));
         }
     }
     changes
 }
 
-/// Returns the record of a copy with data, which overrides a concurrent observation.
-fn record(state: &State, name: &str, node: NodeId, owner: &Owner, status: Status) -> Option<VolumeRecord> {
-    let new = VolumeRecord::new(name, state.node(node)?);
-    let known = state.volume(name, node).cloned().unwrap_or(new);
-    Some(VolumeRecord {
-        owner: owner.clone(),
-        status,
-        contents: Contents::Data,
-        is_observed: true,
-        version: u64::MAX,
-        ..known
-    })
-}
-
 /// Returns the old copies to rename now, and the renamed ones to remove.
 pub fn due_retirements(state: &State, now: Timestamp) -> Vec<&Retirement> {
     let is_due = |old: &&Retirement| match old.renamed_at {
+        // Renaming a link would lose the files on the device, so they are converted back first.
+        None if state.backups().replication.group_of(&old.name, old.node).is_some() => false,
         None => super::mounts::tasks_using(state, &old.name, old.node).is_empty(),
         // While the volume's new node is down, the old copy may be all that is left.
         Some(at) => {

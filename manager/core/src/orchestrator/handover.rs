@@ -28,6 +28,7 @@ use crate::{
             services::slot_spec,
             tasks::{holds_node, is_live, is_lost, runs},
         },
+        invariants::holds::is_fenced,
     },
 };
 use proto::model::{DesiredState, RolloutConfig, Service, Task, Timestamp, container::STOP_GRACE_PERIOD};
@@ -89,7 +90,8 @@ fn start_ready(
 
 /// Until when a task waits for another one of its slot to end; `None` if it does not.
 fn blocks_until(state: &State, task: &Task, other: &Task) -> Option<Timestamp> {
-    let is_ending = !is_live(other) && holds_node(other) && !is_lost(state, other);
+    let is_ending =
+        !is_live(other) && holds_node(other) && !is_lost(state, other) && !is_fenced(state, other);
     let grace = other.spec.task.container.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD);
     is_ending.then(|| task.created_at + grace.saturating_add(OLD_TASK_WAIT))
 }

@@ -14,5 +14,6 @@ pub mod find;
 pub mod host_directories;
 pub mod ownership;
 pub mod placement;
+pub(crate) mod replication;
 pub(crate) mod slots;
 pub mod taints;

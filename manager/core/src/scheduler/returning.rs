@@ -6,7 +6,7 @@ use super::{
     node_capacity::NodeCapacity,
 };
 use crate::{
-    queries::backups,
+    queries::{backups, replication::standby_hint},
     state::{
         State,
         derived::{
@@ -75,8 +75,11 @@ impl<'a> Placing<'a> {
         let is_down = self.rooms[own].node.status.state == NodeState::Down;
         let restore = (is_down && backups::is_restorable(self.state, name, home))
             .then(|| format!("; to restore its last snapshot: shoal volume restore --node NODE {name}"));
+        let standby = standby_hint(self.state, name, home).unwrap_or_default();
         self.place_on(task, own, networks, |room, need, unfit| {
-            let why = explain::describe(unfit, &[room], need) + restore.as_deref().unwrap_or_default();
+            let why = explain::describe(unfit, &[room], need)
+                + standby.as_str()
+                + restore.as_deref().unwrap_or_default();
             explain::away_from_data(room, task, name, &why)
         });
     }

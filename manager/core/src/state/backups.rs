@@ -2,8 +2,9 @@
 
 use super::{
     ObjectId, Refusal, State,
+    invariants::replication::awaits_replication,
     records::{
-        backups::{BackupChange, BackupSet, ClusterCopy, Location, Operation, VolumeBackups},
+        backups::{BackupChange, BackupSet, ClusterCopy, Location, Operation, Phase, VolumeBackups},
         volumes::{Status, VolumeRecord},
     },
 };
@@ -25,6 +26,18 @@ impl State {
     }
 
     pub(super) fn change_backups(&mut self, change: &BackupChange) -> Result<(), Refusal> {
+        // A conversion may have been committed since the operation was allowed to begin.
+        if let BackupChange::PutOperation(operation) = change
+            && operation.phase == Phase::Running
+            && self.backups.operation(operation.id).is_some_and(|known| known.phase == Phase::Queued)
+            && awaits_replication(self, operation)
+        {
+            return Err(Refusal::Stale {
+                object: ObjectId::Cluster,
+                expected: operation.version,
+                found: self.version,
+            });
+        }
         let (version, backups) = (self.version, Arc::make_mut(&mut self.backups));
         match change {
             BackupChange::SetPolicy { volume, policy } => match (volume, policy.as_deref().cloned()) {
@@ -40,6 +53,7 @@ impl State {
                     self.remove_repositories(Location::Bucket);
                 }
             }
+            BackupChange::Replication(change) => self.change_replication(change)?,
             BackupChange::SetStandby(is_standby) => backups.is_standby = *is_standby,
             BackupChange::HoldServices(holds) => backups.holds_services = *holds,
             BackupChange::AwaitRestore { set, is_awaited: true } => _ = backups.awaiting_restore.insert(*set),
@@ -128,6 +142,7 @@ impl State {
     /// Removes the policies that a removed stack declared.
     pub(super) fn remove_policies_of(&mut self, stack: &str) {
         Arc::make_mut(&mut self.backups).policies.retain(|_, policy| policy.stack.as_deref() != Some(stack));
+        self.replication_mut().policies.retain(|_, policy| policy.stack.as_deref() != Some(stack));
     }
 
     /// Forgets the repositories and old copies on a node that is being removed.

@@ -10,6 +10,7 @@ use crate::{
                 StoredPolicy,
             },
             releases::{Release, RouteCheck},
+            replication::{ReplicationChange, ReplicationPolicy},
             volumes::{Storage, VolumeChange, VolumeRecord},
         },
     },
@@ -19,11 +20,15 @@ use crate::{
 use proto::model::{
     BackupMode, BackupTarget, DesiredState, Id, ServiceScope, ServiceSpec, SlotKey, StackPatterns,
 };
+use replication_core::{
+    group::{Conversion, Disposal, Group, Stage},
+    pair::{AttachId, Pair, Phase},
+};
 
 const STORAGE: [(&str, Storage); 2] = [("bound", Storage::HostDirectory), ("/moved", Storage::Moved)];
 
 /// Adds a scope, a substitute, a task with the health grace, route checks, host directories, a policy that covers them, a set with
-/// a history of damage, and an operation with the fields of an undo, a clone and a stack.
+/// a history of damage, replication groups, and an operation with the fields of an undo, a clone and a stack.
 pub(super) fn add(harness: &mut TestHarness) {
     let (id, at) = (Id::from_bits(14_000_000), harness.now);
     let spec = ServiceSpec { scope: scope(), ..service("substituted").build() };
@@ -41,6 +46,7 @@ pub(super) fn add(harness: &mut TestHarness) {
     add_storage(harness);
     add_backups(harness);
     add_release(harness);
+    add_replication(harness);
 }
 
 fn scope() -> ServiceScope {
@@ -135,6 +141,49 @@ fn add_release(harness: &mut TestHarness) {
     }
 }
 
+fn add_replication(harness: &mut TestHarness) {
+    let (primary, attach) = (harness.state.nodes().next().unwrap().id, AttachId(14));
+    let pair = Pair::new(primary).with_standby(Some(Id::from_bits(14_000_010))).unwrap();
+    let policy = Some(ReplicationPolicy { enabled: true, stack: Some("checked".into()) });
+    let mut changes = vec![
+        ReplicationChange::SetDefault(true),
+        ReplicationChange::SetPolicy { volume: "replicated".into(), policy },
+    ];
+    let groups = [
+        (Phase::Alone, Stage::Inside),
+        (Phase::Alone, Stage::Entering(Conversion::Copying)),
+        (Phase::Alone, Stage::Entering(Conversion::Stopping)),
+        (Phase::Alone, Stage::Leaving(Conversion::Switching)),
+        (Phase::Joining(attach), Stage::Inside),
+        (Phase::InSync(attach), Stage::Inside),
+        (Phase::Handover(attach), Stage::Inside),
+        (Phase::Separating, Stage::Inside),
+    ];
+    for (bits, (phase, stage)) in (14_000_020..).zip(groups) {
+        let group = Group {
+            id: Id::from_bits(bits),
+            generation: 0,
+            version: 1,
+            pair: Pair { phase, needs_full_sync: true, ..pair },
+            volumes: [(format!("replicated-{bits}"), stage)].into(),
+            is_formatted: true,
+            is_linked: true,
+            is_switching: true,
+            image_bytes: 2 << 30,
+            device_bytes: 1 << 30,
+            degraded_since: Some(harness.now),
+            former: [
+                (Id::from_bits(14_000_011), Disposal::Delete),
+                (Id::from_bits(14_000_012), Disposal::Keep),
+            ]
+            .into(),
+        };
+        changes.push(ReplicationChange::PutGroup { group: Box::new(group), expected: None });
+    }
+    changes.push(ReplicationChange::RemoveGroup { id: Id::from_bits(14_000_020), expected: (0, 1) });
+    harness.change(Change::ChangeBackups(changes.into_iter().map(BackupChange::Replication).collect()));
+}
+
 /// Asserts that a state contains the data of [`add`].
 pub(super) fn assert_present(state: &State) {
     assert!(state.services().any(|service| service.spec.scope == scope()));
@@ -158,6 +207,9 @@ pub(super) fn assert_present(state: &State) {
     assert!(
         state.stacks().any(|stack| state.latest_release(stack.id).is_some_and(|it| it.has_broken_routes()))
     );
+    let replication = &state.backups().replication;
+    assert_eq!((replication.default_enabled, replication.policies.len()), (Some(true), 1));
+    assert_eq!((replication.groups.len(), replication.synced.len()), (7, 2));
     for (name, storage) in STORAGE {
         assert_eq!(state.volumes_named(name).next().unwrap().storage, storage);
     }

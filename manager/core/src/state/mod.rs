@@ -42,6 +42,7 @@ mod part;
 mod query;
 pub mod records;
 mod releases;
+mod replication;
 mod route_index;
 #[cfg(test)]
 mod samples;

@@ -13,6 +13,7 @@ use super::{
         tasks::is_live,
         volume_binding::kept_volumes,
     },
+    invariants::holds::is_fenced,
     records::volumes::{Contents, Status, VolumeRecord},
 };
 use proto::model::{
@@ -130,7 +131,8 @@ impl State {
     pub(super) fn note_home(&mut self, task: TaskId) {
         // Older programs would not.
         if self.cluster().is_some_and(|cluster| cluster.feature_level >= HOMES_LEVEL)
-            && let Some(task) = self.task(task).filter(|task| is_live(task)).cloned()
+            && let Some(task) =
+                self.task(task).filter(|task| is_live(task) && !is_fenced(self, task)).cloned()
             && (self.records_volumes() || kept_volumes(&task.spec.task).next().is_some())
         {
             self.settle_down(&task);

@@ -99,6 +99,7 @@ impl State {
         self.volumes.remove_mut(&(name.to_owned(), node));
         self.rebind(name, node, None);
         self.detach_backups_of(name, node);
+        self.detach_replication_of(name);
     }
 
     pub(super) fn replace_volume(&mut self, name: &str, from: NodeId, to: NodeId) {
@@ -274,14 +275,20 @@ impl State {
         }
     }
 
-    /// Drops the records of a node that is being removed, except for imports and local data that a slot is bound to, which become lost.
+    /// Drops the records of a node that is being removed, except for imports, volumes with a standby and local data that a slot is
+    /// bound to, which become lost.
     pub(super) fn lose_volumes_on(&mut self, node: NodeId) {
         let is_needed = |copy: &VolumeRecord| {
             copy.contents != Contents::External
                 && (!is_host_path(&copy.name) || self.probes_paths(node))
                 && (self.bound_to(&copy.name, node).next().is_some() || copy.status == Status::Imported)
         };
-        let dropped = self.volumes().filter(|copy| copy.node == node && !is_needed(copy));
+        let has_standby = |copy: &VolumeRecord| {
+            let standby = self.backups.replication.group_of(&copy.name, node).and_then(|it| it.pair.standby);
+            copy.status != Status::Abandoned && standby.is_some_and(|it| self.node(it.node).is_some())
+        };
+        let dropped =
+            self.volumes().filter(|copy| copy.node == node && !is_needed(copy) && !has_standby(copy));
         for name in dropped.map(|copy| copy.name.clone()).collect::<Vec<_>>() {
             self.remove_volume(&name, node);
         }

@@ -10,6 +10,7 @@
 //! | `location` | the nodes on which a task finds its data |
 //! | `anonymous` | adopted anonymous volumes, and those that a task has left behind |
 //! | `usage` | who uses a copy; adopting and forgetting one |
+//! | `rebinding` | moving bindings to another node, after a move or a failover |
 //! | `removal` | which copies may be removed, alone or with their stack |
 //! | `warnings` | what a deployment reports about its data |
 
@@ -17,6 +18,7 @@ mod anonymous;
 mod location;
 mod observation;
 pub mod project_paths;
+pub(crate) mod rebinding;
 mod removal;
 mod sharing;
 #[cfg(test)]
@@ -31,5 +33,6 @@ pub use observation::{Observation, observe};
 pub(crate) use removal::check_unneeded;
 pub use removal::{RemovalError, check_removal, declare_external, is_defined_by_stack};
 pub(crate) use sharing::Sharing;
+pub(crate) use usage::has_own_copy;
 pub use usage::{VolumeError, adopt, forget, users, waiting_without};
 pub use warnings::{unprobed_warnings, warnings};

@@ -52,6 +52,7 @@ pub fn observe(
     let (missing, unasked): (Vec<_>, Vec<_>) = state
         .volumes()
         .filter(|record| record.node == node.id && record.version <= as_of && !names.contains(&*record.name))
+        .filter(|record| !is_replicated(state, record))
         .partition(|record| !is_host_path(&record.name) || asked_paths.contains(&record.name));
     // A task may be about to create it, or its disk may not be mounted yet.
     let missing = missing.into_iter().filter(|record| users(state, record).is_empty());
@@ -70,6 +71,11 @@ pub fn observe(
     transaction(changes)
 }
 
+/// Returns whether a copy is in a replication group. It looks missing or empty while the device is not mounted.
+fn is_replicated(state: &State, copy: &VolumeRecord) -> bool {
+    state.backups().replication.group_of(&copy.name, copy.node).is_some()
+}
+
 fn updated(state: &State, node: &Node, known: Option<&VolumeRecord>, found: Observation) -> VolumeRecord {
     let mut record = known.cloned().unwrap_or_else(|| VolumeRecord {
         is_provided: is_provided(state, &found.name, node.id),
@@ -81,6 +87,9 @@ fn updated(state: &State, node: &Node, known: Option<&VolumeRecord>, found: Obse
             None if known.is_none() => record.owner = inferred_owner(state, &record.name),
             None => {}
         }
+    }
+    if known.is_some_and(|known| is_replicated(state, known)) {
+        return VolumeRecord { hostname: hostname(node), imported_at: found.imported_at, ..record };
     }
     let is_new_import = found.imported_at.is_some() && found.imported_at != record.imported_at;
     if is_new_import && (record.status != Status::Used || users(state, &record).is_empty()) {

@@ -1,19 +1,31 @@
 //! The services that use a copy, and the requests that adopt or forget one.
 
-use super::stand_ins;
+use super::{
+    rebinding::{follow_primary, record_on_device, revise_group},
+    stand_ins,
+};
 use crate::{
-    queries::backups::{Busy, check_idle},
+    queries::{
+        backups::{Busy, check_idle},
+        replication::can_fail_over,
+    },
     state::{
         Change, State, Transaction,
         derived::{
             claims::{describe, is_host_path},
+            nodes,
             tasks::holds_node,
             volume_usage::{is_mounted, tasks_on_copy},
         },
+        invariants::replication::is_restored,
         records::volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord, hostname},
     },
 };
-use proto::model::{Name, NodeId};
+use proto::model::{Name, NodeId, NodeState};
+use replication_core::{
+    group::{Disposal, Group, Stage},
+    pair::{Pair, Phase},
+};
 use std::collections::BTreeSet;
 
 /// Why a copy cannot be adopted.
@@ -36,6 +48,22 @@ pub enum VolumeError {
         /// The node's hostname.
         node: String,
     },
+    /// The primary of a replicated volume works.
+    #[error("{} is replicated, and node {node} is serving it: switch over without a loss with `shoal node drain {node}`", describe(.name))]
+    Serving {
+        /// The volume or host path.
+        name: String,
+        /// The primary's hostname.
+        node: String,
+    },
+    /// The standby of a replicated volume has no complete copy.
+    #[error("{} never completed a sync to node {node}: recover its primary, or use `shoal volume restore --node NODE`", describe(.name))]
+    NeverSynced {
+        /// The volume or host path.
+        name: String,
+        /// The standby's hostname.
+        node: String,
+    },
     /// Tasks are running on the copy that would be replaced.
     #[error("{} is in use on node {node}: scale the services that mount it there to 0, and retry", describe(.name))]
     InUse {
@@ -53,10 +81,13 @@ pub fn users(state: &State, copy: &VolumeRecord) -> BTreeSet<Name> {
     specs.map(|spec| spec.name.clone()).collect()
 }
 
-/// Returns the data on a node, each with the services that wait while the node is unavailable.
+/// Returns the data on a node, each with the services that wait while the node is unavailable. It omits what fails over.
 pub fn waiting_without(state: &State, node: NodeId) -> Vec<(&VolumeRecord, BTreeSet<Name>)> {
     let mut data = Vec::new();
     for copy in state.volumes().filter(|copy| copy.node == node) {
+        if state.backups().replication.group_of(&copy.name, node).is_some_and(|it| can_fail_over(state, it)) {
+            continue;
+        }
         let waiting =
             state.bound_specs(copy).filter(|spec| stand_ins(state, spec, &copy.name, node).is_empty());
         let waiting: BTreeSet<Name> = waiting.map(|spec| spec.name.clone()).collect();
@@ -70,7 +101,8 @@ pub fn waiting_without(state: &State, node: NodeId) -> Vec<(&VolumeRecord, BTree
 }
 
 /// Makes a node's copy replace the others on which no task is running. With `stack`, it sets the owner of all copies; if tasks
-/// have already used this one, that is the only change.
+/// have already used this one, that is the only change. Without `stack`, a member of a replication group that
+/// cannot continue becomes its only copy.
 pub fn adopt(
     state: &State,
     name: &str,
@@ -84,10 +116,19 @@ pub fn adopt(
     if state.backups().is_retiring(name, node) {
         return Err(VolumeError::Retiring(name.to_owned()));
     }
-    let chosen = state.volume(name, node).filter(|copy| !copy.is_lost(state)).ok_or_else(|| {
-        let node = state.node(node).map_or_else(|| node.to_string(), |node| hostname(node));
-        VolumeError::NotFound { name: name.to_owned(), node }
-    })?;
+    if stack.is_none()
+        && let Some(group) = adopted_group(state, name, node)
+        && let Some(pair) = group.pair.adopt(node)
+    {
+        return adopt_member(state, group, name, pair);
+    }
+    // A standby's record is left from its time as the primary, and has no files.
+    let is_standby = adopted_group(state, name, node).is_some_and(|it| it.pair.primary.node != node);
+    let chosen =
+        state.volume(name, node).filter(|copy| !copy.is_lost(state) && !is_standby).ok_or_else(|| {
+            let node = state.node(node).map_or_else(|| node.to_string(), |node| hostname(node));
+            VolumeError::NotFound { name: name.to_owned(), node }
+        })?;
     let only_sets_owner = stack.is_some() && chosen.status == Status::Used;
     let others = state.volumes_named(name).filter(|copy| copy.node != node && !only_sets_owner);
     let (busy, idle): (Vec<_>, Vec<_>) = others.partition(|copy| is_mounted(state, copy));
@@ -106,6 +147,71 @@ pub fn adopt(
     let replaced =
         idle.iter().map(|copy| VolumeChange::Replace { name: name.to_owned(), from: copy.node, to: node });
     Ok(transaction(puts.chain(replaced).collect()))
+}
+
+/// Returns the group whose roles change if a node's copy is adopted.
+fn adopted_group<'a>(state: &'a State, name: &str, node: NodeId) -> Option<&'a Group> {
+    let replication = &state.backups().replication;
+    if let Some(group) = replication.group_of(name, node) {
+        let needs_standby = group.pair.phase != Phase::Alone && !can_fail_over(state, group);
+        return (needs_standby || is_restored(state, group)).then_some(group);
+    }
+    let mut groups = replication.groups.values();
+    groups.find(|it| {
+        it.pair.member(node).is_some()
+            && it.volumes.contains_key(name)
+            && !has_own_copy(state, it, name, node)
+    })
+}
+
+/// Returns whether a group's standby has other data under a volume's name, which a promotion would displace.
+pub(crate) fn has_own_copy(state: &State, group: &Group, name: &str, node: NodeId) -> bool {
+    let is_needed = |copy: &VolumeRecord| match copy.status {
+        Status::Imported => true,
+        Status::Abandoned => false,
+        // A restored state may still bind the slots to an earlier primary.
+        Status::Used | Status::Unused => !is_restored(state, group) && !users(state, copy).is_empty(),
+    };
+    state.backups().replication.group_of(name, node).is_some()
+        || state.backups().is_retiring(name, node)
+        || state.volume(name, node).is_some_and(is_needed)
+}
+
+/// Makes a member the only copy of a group. The other one keeps its files.
+fn adopt_member(state: &State, group: &Group, name: &str, pair: Pair) -> Result<Transaction, VolumeError> {
+    let (node, old) = (pair.primary.node, group.pair.primary.node);
+    let mut next = Group { pair, is_switching: false, ..group.clone() };
+    next.former.extend(group.pair.members().filter(|it| it.node != node).map(|it| (it.node, Disposal::Keep)));
+    if node == old {
+        return Ok(revise_group(state, group, next));
+    }
+    let is_known = !is_restored(state, group);
+    let is_ready = state.node(old).is_some_and(|it| it.status.state == NodeState::Ready);
+    let is_serving =
+        group.volumes.keys().filter_map(|it| state.volume(it, old)).any(|it| is_mounted(state, it));
+    if is_known && is_ready && (is_serving || can_fail_over(state, group)) {
+        return Err(VolumeError::Serving { name: name.to_owned(), node: nodes::hostname(state, old) });
+    }
+    // The volumes that the standby lacks stay bound to the old primary.
+    next.volumes.retain(|name, stage| {
+        !matches!(stage, Stage::Entering(_))
+            && (!is_known || state.backups().replication.has_synced(group.id, name))
+            && !has_own_copy(state, group, name, node)
+    });
+    if !next.volumes.contains_key(name) {
+        return Err(VolumeError::NeverSynced { name: name.to_owned(), node: nodes::hostname(state, node) });
+    }
+    next.volumes.values_mut().for_each(|stage| *stage = Stage::Inside);
+    next.is_linked = false;
+    let mut adopted = revise_group(state, group, next.clone());
+    for name in next.volumes.keys() {
+        check_idle(state, name)?;
+        match state.volume(name, old) {
+            Some(copy) => adopted.changes.extend(follow_primary(state, &next, copy)),
+            None => adopted.changes.extend(record_on_device(state, name, node)),
+        }
+    }
+    Ok(adopted)
 }
 
 /// Removes the record of a copy, and the bindings to it.

@@ -20,6 +20,7 @@ use crate::{
     moment::Moment,
     queries::{
         budget::Budget,
+        replication::was_killed_on_device,
         slots::{SlotTasks, age},
     },
     scope::Scope,
@@ -131,6 +132,13 @@ fn settle(
         // Its history stays as it is.
         Fate::Lost => Verdict::Restart { at: now, history: before.clone() },
         Fate::Ended | Fate::Fine => judge(&service.spec.task.restart, &before, task, now),
+    };
+    // A node that gives up a replicated device kills its tasks. Like the loss of a node, that must not end the slot.
+    let verdict = match verdict {
+        Verdict::GiveUp { .. } if was_killed_on_device(state, task) => {
+            Verdict::Restart { at: now + service.spec.task.restart.delay, history: before.clone() }
+        }
+        verdict => verdict,
     };
     let leaves = survivors.iter().any(|task| must_leave(state, task));
     let as_if = match &verdict {

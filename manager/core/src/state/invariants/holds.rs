@@ -1,9 +1,13 @@
-//! No task is assigned while a snapshot, restore or move holds its volumes.
+//! No task is assigned while a snapshot, restore, move, conversion or switchover holds its volumes.
 
+use super::replication::{is_changing_roles, is_given_up, is_restored, stops_tasks};
 use crate::state::{
     State,
     derived::{claims::named_sources, nodes::hostname},
-    records::backups::{Operation, Phase, VolumeBackups},
+    records::{
+        backups::{Operation, Phase, VolumeBackups},
+        volumes::Status,
+    },
 };
 use proto::model::{
     BackupMode, Mount, NodeId, ServiceSpec, SlotKey, Task, Template, TemplateField, host_path::contains,
@@ -15,6 +19,7 @@ impl VolumeBackups {
         self.holds_services
             || !self.awaiting_restore.is_empty()
             || self.retirements.iter().any(|it| it.renamed_at.is_none())
+            || !self.replication.groups.is_empty()
             || self.active().any(is_holding)
     }
 }
@@ -58,6 +63,12 @@ pub(crate) fn pending_reason(state: &State, task: &Task, node: Option<NodeId>) -
             return Some(format!("waiting for the {} of volume {name}", operation.kind.name()));
         }
     }
+    // A slot that has left its data may start on any other node.
+    let needs_device =
+        |name: &str, on: NodeId| needs(name, on) && (node == Some(on) || !is_given_up(state, name, on));
+    if let Some(reason) = replication_reason(state, &needs_device) {
+        return Some(reason);
+    }
     let mut awaited = backups.awaiting_restore.iter().filter_map(|&id| backups.set(id));
     // A global task's node may be the one that gets the volume.
     let awaits = |name: &str, on: NodeId| needs(name, on) || (task.node.is_some() && mounts(name, on));
@@ -73,6 +84,36 @@ pub(crate) fn pending_reason(state: &State, task: &Task, node: Option<NodeId>) -
         hostname(state, old.node),
         old.name
     ))
+}
+
+fn replication_reason(state: &State, needs: &dyn Fn(&str, NodeId) -> bool) -> Option<String> {
+    state.backups().replication.groups.values().find_map(|group| {
+        let is_restored = is_restored(state, group);
+        let mut held = group.volumes.iter().filter(|(_, stage)| is_restored || stops_tasks(group, **stage));
+        let (name, _) = held.find(|(name, _)| needs(name, group.pair.primary.node))?;
+        let event = match (is_restored, is_changing_roles(group)) {
+            (true, _) => "newest copy",
+            (false, true) => "switchover",
+            (false, false) => "conversion",
+        };
+        Some(format!("waiting for the {event} of replicated volume {name}: see `shoal volume ls --cluster`"))
+    })
+}
+
+/// Returns whether a task is on a former primary of its volume. It can acknowledge no write, so nothing waits for its end.
+pub(crate) fn is_fenced(state: &State, task: &Task) -> bool {
+    let (Some(node), SlotKey::Replica(_)) = (task.node, task.slot) else { return false };
+    state.backups().replication.groups.values().any(|group| {
+        let primary = group.pair.primary.node;
+        let was_here = |name: &String| {
+            Mounter::of(state, task, node).mounts(name)
+                && state.volume(name, node).is_some_and(|copy| copy.status == Status::Abandoned)
+                && !is_given_up(state, name, primary)
+        };
+        let homes = || state.homes_of(&task.spec, task.slot).map(|(_, home)| home);
+        group.volumes.keys().any(was_here)
+            && (homes().any(|home| home == primary) || !group.is_linked && homes().next().is_none())
+    })
 }
 
 /// A slot of a service on a node.

@@ -6,6 +6,7 @@ pub mod addresses;
 pub(crate) mod holds;
 pub mod payloads;
 pub mod ports;
+pub(crate) mod replication;
 pub(crate) mod route_claims;
 pub mod route_error;
 pub(crate) mod route_ownership;

@@ -4,7 +4,10 @@ pub use super::volume_operations::{
     Operation, OperationId, OperationKind, OperationVolume, Part, Phase, StackScope,
 };
 
-use super::volumes::{Owner, VolumeRecord};
+use super::{
+    replication::{Replication, ReplicationChange},
+    volumes::{Owner, VolumeRecord},
+};
 use proto::model::{
     BackupMode, BackupPolicy, BackupTarget, Id, NodeId, Timestamp, host_path::storage_name, id::Kind,
 };
@@ -46,6 +49,9 @@ pub struct VolumeBackups {
     pub operations: BTreeMap<OperationId, Arc<Operation>>,
     /// Old copies that are yet to be renamed or removed.
     pub retirements: Vec<Retirement>,
+    /// Replicated volumes. Needs feature level 14.
+    #[serde(default, skip_serializing_if = "Replication::is_unused")]
+    pub replication: Replication,
 }
 
 /// A policy with its origin.
@@ -247,6 +253,8 @@ pub enum BackupChange {
         /// Its new name.
         keep_as: String,
     },
+    /// Changes [`VolumeBackups::replication`]. Needs feature level 14.
+    Replication(ReplicationChange),
 }
 
 impl VolumeBackups {

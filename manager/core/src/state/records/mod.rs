@@ -8,5 +8,6 @@ pub mod catalog_collection;
 pub mod certificates;
 pub mod project_archives;
 pub mod releases;
+pub mod replication;
 mod volume_operations;
 pub mod volumes;

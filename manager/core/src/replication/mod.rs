@@ -1,0 +1,77 @@
+//! The leader's rules of replicated volumes. The design is in `docs/design/replication.md`.
+//!
+//! | Module | Subject |
+//! | --- | --- |
+//! | `policy` | setting and declaring policies |
+//! | `wanted` | which copies are to be replicated together |
+//! | `view` | a group with the reports of its members |
+//! | `groups` | the creation, next revision and removal of a group |
+//! | `conversion` | moving volumes to and from the device |
+//! | `roles` | switchover and failover |
+//! | `standby` | choosing and replacing the standby |
+//! | `restored` | taking over the nodes' records after a restore of the cluster |
+//! | `listing` | the state and the problem of each volume |
+
+mod conversion;
+mod groups;
+mod listing;
+mod policy;
+mod restored;
+mod roles;
+mod standby;
+#[cfg(test)]
+mod tests;
+mod view;
+mod wanted;
+
+pub use groups::decide;
+pub use listing::list;
+pub use policy::{declare_policies, set_policy};
+pub use view::Reports;
+
+use crate::{
+    backups::{self, mounts::mounters},
+    state::{
+        State, Transaction,
+        invariants::replication::is_restored,
+        records::{backups::BackupChange, replication::ReplicationChange},
+    },
+};
+use proto::model::{NodeId, Service};
+use replication_core::group::Group;
+use std::collections::BTreeSet;
+
+/// Returns whether a group exists, or a policy or the default is on.
+pub fn is_used(state: &State) -> bool {
+    let replication = &state.backups().replication;
+    !replication.groups.is_empty()
+        || replication.default_enabled == Some(true)
+        || replication.policies.values().any(|policy| policy.enabled)
+}
+
+/// Returns the groups that a node is to be sent.
+pub fn groups_on(state: &State, node: NodeId) -> Vec<&Group> {
+    let groups = state.backups().replication.groups.values().filter(|it| !is_restored(state, it));
+    groups.filter(|it| it.pair.member(node).is_some() || it.former.contains_key(&node)).collect()
+}
+
+/// Returns the services whose images and project files a node needs as a standby, or until their tasks follow its promotion.
+pub fn standby_services(state: &State, node: NodeId) -> Vec<&Service> {
+    let mut names = BTreeSet::new();
+    for group in state.backups().replication.groups.values() {
+        let primary = group.pair.primary.node;
+        if group.pair.member(node).is_some() && (node != primary || !group.is_linked) {
+            let slots = group.volumes.keys().flat_map(|name| mounters(state, name, primary));
+            names.extend(slots.map(|it| &it.spec.name));
+        }
+    }
+    names.into_iter().filter_map(|name| state.service_named(name)).map(|service| &**service).collect()
+}
+
+fn transaction(changes: impl IntoIterator<Item = ReplicationChange>) -> Transaction {
+    backups::transaction(changes.into_iter().map(BackupChange::Replication).collect())
+}
+
+fn removal(group: &Group) -> Transaction {
+    transaction([ReplicationChange::RemoveGroup { id: group.id, expected: group.revision() }])
+}

@@ -1,0 +1,140 @@
+//! Changes of roles: failover, switchover, replacement, adoption and restored clusters.
+
+use super::*;
+use crate::{
+    state::Change,
+    volumes::{self, VolumeError},
+};
+use proto::model::{ExitStatus, RestartCondition, SlotKey, TaskStatus};
+use replication_core::group::Disposal;
+
+impl Cluster {
+    fn adopt(&mut self, node: u128) -> Result<(), VolumeError> {
+        self.harness.apply(&volumes::adopt(&self.harness.state, DATA, id(node), None)?);
+        self.settle();
+        Ok(())
+    }
+
+    fn restore(&mut self, backup: State) {
+        self.harness.state = backup;
+        self.harness.edit_cluster(|cluster| cluster.generation.number += 1);
+        assert!(groups_on(&self.harness.state, id(1)).is_empty());
+        self.settle();
+    }
+}
+
+#[test]
+fn the_standby_takes_over_before_the_primary_is_marked_down_and_fails_back() {
+    let mut cluster = Cluster::replicated(db());
+    cluster.harness.offline.insert(id(1));
+    cluster.settle();
+    assert_eq!(cluster.runs_on(), Some(2));
+    cluster.recover(1);
+    cluster.assert_in_sync(2, 1);
+    cluster.lose(2);
+    assert_eq!((cluster.runs_on(), cluster.listed().state()), (Some(1), Health::Degraded));
+}
+
+#[test]
+fn no_task_starts_until_the_new_primary_has_linked_the_volume() {
+    let mut cluster = Cluster::replicated(db());
+    cluster.fault = Some(VolumeReport { location: Some(Location::Missing), ..Default::default() });
+    cluster.lose(1);
+    assert_eq!((cluster.runs_on(), cluster.listed().state()), (None, Health::Switching));
+}
+
+#[test]
+fn a_drain_switches_over_and_the_drained_standby_is_replaced_later() {
+    let mut cluster = Cluster::replicated(db());
+    assert!(volumes::waiting_without(&cluster.harness.state, id(1)).is_empty());
+    cluster.harness.drain(id(1));
+    cluster.settle();
+    assert_eq!((cluster.members(), cluster.runs_on()), (vec![2, 1], Some(2)));
+    cluster.wait(10 * MINUTE);
+    cluster.assert_in_sync(2, 3);
+}
+
+#[test]
+fn a_removed_primary_is_replaced() {
+    let mut cluster = Cluster::replicated(db());
+    cluster.harness.offline.insert(id(1));
+    cluster.harness.remove_node(id(1));
+    cluster.settle();
+    cluster.assert_in_sync(2, 3);
+}
+
+#[test]
+fn an_outdated_standby_is_used_only_when_adopted() {
+    let mut cluster = Cluster::replicated(db());
+    assert!(matches!(cluster.adopt(2), Err(VolumeError::Serving { .. })));
+    cluster.lose(2);
+    cluster.lose(1);
+    cluster.recover(2);
+    assert_eq!((cluster.runs_on(), cluster.listed().state()), (None, Health::Unavailable));
+    cluster.adopt(2).unwrap();
+    cluster.assert_in_sync(2, 3);
+    assert_eq!(cluster.group().unwrap().former.get(&id(1)), Some(&Disposal::Keep));
+}
+
+#[test]
+fn a_standby_that_never_synced_cannot_be_adopted() {
+    let mut cluster = Cluster::with(db());
+    cluster.harness.offline.insert(id(2));
+    cluster.set(DATA, true).unwrap();
+    cluster.lose(1);
+    assert!(matches!(cluster.adopt(2), Err(VolumeError::NeverSynced { .. })));
+}
+
+#[test]
+fn a_volume_that_was_given_up_is_not_promoted_and_its_primary_can_return() {
+    let mut cluster = Cluster::replicated(db());
+    cluster.harness.scale(cluster.db, 0);
+    cluster.settle();
+    cluster.harness.change(Change::LeaveData { service: cluster.db, slot: SlotKey::Replica(1) });
+    cluster.lose(1);
+    assert_eq!(cluster.members(), [1, 2]);
+    cluster.harness.offline.clear();
+    cluster.harness.pass();
+    for report in cluster.reports.entry(id(1)).or_default().groups.values_mut() {
+        report.status.claim = Claim::Restarted(Default::default());
+    }
+    cluster.step();
+    assert_eq!((cluster.members(), cluster.group().unwrap().pair.phase), (vec![1, 2], Phase::Alone));
+}
+
+#[test]
+fn a_restored_state_follows_a_later_failover_even_of_an_unknown_group() {
+    for knows_group in [true, false] {
+        let mut cluster = Cluster::with(db());
+        cluster.harness.apply(&transaction([ReplicationChange::SetDefault(true)]));
+        if knows_group {
+            cluster.settle();
+        }
+        let backup = cluster.harness.state.clone();
+        cluster.settle();
+        cluster.lose(1);
+        cluster.recover(1);
+        cluster.restore(backup);
+        cluster.assert_in_sync(2, 1);
+    }
+}
+
+#[test]
+fn a_restored_group_waits_for_a_silent_member() {
+    let mut cluster = Cluster::replicated(db());
+    cluster.reports.remove(&id(2));
+    cluster.restore(cluster.harness.state.clone());
+    assert_eq!(cluster.listed().state(), Health::Unavailable);
+    cluster.adopt(1).unwrap();
+    assert_eq!(cluster.listed().state(), Health::InSync);
+}
+
+#[test]
+fn a_task_that_its_node_kills_returns_despite_its_restart_policy() {
+    let mut cluster = Cluster::replicated(db().restart(|it| it.condition = RestartCondition::None));
+    let exit = Some(ExitStatus { code: 137, oom_killed: false });
+    let status = TaskStatus { state: TaskState::Failed, exit, ..TaskStatus::new(cluster.harness.now) };
+    cluster.harness.change(Change::ReportStatus { task: cluster.harness.live(cluster.db)[0].id, status });
+    cluster.wait(MINUTE);
+    cluster.assert_in_sync(1, 2);
+}

@@ -1,0 +1,118 @@
+//! The changes that make another node's copy the one that tasks use.
+
+use crate::{
+    queries::{backups::set_of, host_directories::with_nested},
+    state::{
+        Change, Expect, ObjectId, State, Transaction,
+        derived::{nodes::hostname, volume_usage::owner_of_new_copy},
+        invariants::replication::generation,
+        records::{
+            backups::{BackupChange, BackupSet},
+            replication::ReplicationChange,
+            volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord},
+        },
+    },
+};
+use proto::model::{NodeId, host_path::is_host_path};
+use replication_core::{group::Group, pair::Pair};
+
+/// How far the epoch of a restored group rises, to pass any that an unreachable member knows.
+const EPOCHS_SKIPPED: u64 = 1 << 20;
+
+/// Returns the record of a copy with data, which overrides a concurrent observation.
+pub(crate) fn record(
+    state: &State,
+    name: &str,
+    node: NodeId,
+    owner: &Owner,
+    status: Status,
+) -> Option<VolumeRecord> {
+    let new = VolumeRecord::new(name, state.node(node)?);
+    let known = state.volume(name, node).cloned().unwrap_or(new);
+    Some(VolumeRecord {
+        owner: owner.clone(),
+        status,
+        contents: Contents::Data,
+        is_observed: true,
+        version: u64::MAX,
+        ..known
+    })
+}
+
+/// Returns the record of a copy that tasks use. It is required to exist, so no task starts on an empty one.
+pub(crate) fn used_record(state: &State, name: &str, node: NodeId, owner: &Owner) -> Option<VolumeRecord> {
+    let is_declared_external = state.volumes_named(name).any(|copy| copy.is_declared_external);
+    record(state, name, node, owner, Status::Used).map(|new| VolumeRecord { is_declared_external, ..new })
+}
+
+/// Returns the changes that rebind a volume, and the host paths below it that are not volumes of their own.
+pub(crate) fn relocate(
+    state: &State,
+    mut new: VolumeRecord,
+    from: NodeId,
+    is_whole: &dyn Fn(&str) -> bool,
+) -> Vec<VolumeChange> {
+    let (name, to) = (new.name.clone(), new.node);
+    if is_host_path(&name) || state.volumes_named(&name).any(|copy| copy.storage != Storage::Named) {
+        (new.storage, new.is_provided) = (Storage::Moved, false);
+    }
+    let mut changes = vec![VolumeChange::Put(new), VolumeChange::Replace { name: name.clone(), from, to }];
+    for part in with_nested(state, &name, from) {
+        if !is_whole(&part.name) && part.storage == Storage::Named && part.status != Status::Abandoned {
+            let new = record(state, &part.name, to, &part.owner, part.status);
+            changes.extend(new.map(|new| VolumeChange::Put(VolumeRecord { is_provided: false, ..new })));
+            changes.push(VolumeChange::Replace { name: part.name.clone(), from, to });
+        }
+    }
+    changes
+}
+
+/// Returns the change that records a copy as stored on a replicated device.
+pub(crate) fn record_on_device(state: &State, name: &str, node: NodeId) -> Option<Change> {
+    let known = state.volume(name, node);
+    let owner = known.map_or_else(|| owner_of_new_copy(state, name, None), |it| it.owner.clone());
+    let status = known.map(|it| it.status).filter(|it| *it == Status::Abandoned).unwrap_or(Status::Used);
+    let mut copy = record(state, name, node, &owner, status)?;
+    if copy.is_host_directory() {
+        (copy.storage, copy.is_provided) = (Storage::Moved, false);
+    }
+    Some(Change::ChangeVolumes(vec![VolumeChange::Put(copy)]))
+}
+
+/// Returns the changes that move the bindings and the backup set of a copy to a group's new primary.
+pub(crate) fn follow_primary(state: &State, group: &Group, old: &VolumeRecord) -> Vec<Change> {
+    let node = group.pair.primary.node;
+    let Some(new) = used_record(state, &old.name, node, &old.owner) else { return Vec::new() };
+    let mut changes = Vec::new();
+    // The set moves first, because abandoning its copy would record a loss of data.
+    if let Some(set) = set_of(state, old) {
+        let set = BackupSet { node, hostname: hostname(state, node), ..set.clone() };
+        changes.push(Change::ChangeBackups(vec![BackupChange::PutSet(Box::new(set))]));
+    }
+    let unlinked = VolumeRecord { storage: Storage::Named, version: u64::MAX, ..old.clone() };
+    let mut records = vec![VolumeChange::Put(unlinked)];
+    records.extend(relocate(state, new, old.node, &|name| group.volumes.contains_key(name)));
+    changes.push(Change::ChangeVolumes(records));
+    changes
+}
+
+/// Returns the transaction that stores the next revision of a group, in the cluster's generation.
+pub(crate) fn revise_group(state: &State, known: &Group, next: Group) -> Transaction {
+    let generation = generation(state);
+    let skipped = if known.generation < generation { EPOCHS_SKIPPED } else { 0 };
+    let pair = Pair { epoch: next.pair.epoch + skipped, ..next.pair };
+    put_group(state, Some(known), Group { generation, version: known.version + 1, pair, ..next })
+}
+
+/// Returns the transaction that stores a record unchanged.
+pub(crate) fn put_group(state: &State, known: Option<&Group>, group: Group) -> Transaction {
+    let object = ObjectId::Node(group.pair.primary.node);
+    // Bindings to a node that was just removed would lose the data.
+    let has_new_primary = known.is_none_or(|it| it.pair.primary != group.pair.primary);
+    let expect = has_new_primary.then(|| Expect { object, version: state.version_of(object) });
+    let put = ReplicationChange::PutGroup { group: Box::new(group), expected: known.map(Group::revision) };
+    Transaction {
+        expect: Vec::from_iter(expect),
+        changes: vec![Change::ChangeBackups(vec![BackupChange::Replication(put)])],
+    }
+}
