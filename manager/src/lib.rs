@@ -8,6 +8,7 @@
 //! | [`api`] | the gRPC services for users and joining nodes |
 //! | [`leader`] | the loops that run only on the leader |
 //! | [`alerts`] | recording and delivery of alerts |
+//! | [`replication`] | reports and decisions for replicated volumes |
 //! | [`volume_backups`] | snapshots, restores and moves of volumes |
 //! | [`dispatcher`] | sessions with the agents |
 //! | [`images`] | image distribution: the tracker, replication and publishing |
@@ -25,6 +26,7 @@ pub mod images;
 pub mod leader;
 pub mod manager;
 pub mod recovery;
+pub mod replication;
 pub mod rpc;
 pub mod volume_backups;
 

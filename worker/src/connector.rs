@@ -76,6 +76,11 @@ pub trait Connector: Send + Sync + 'static {
         let _ = enabled;
     }
 
+    /// Receives the leader's demand for reports on replicated volumes.
+    fn on_replication_demand(&self, probe_id: u64) {
+        let _ = probe_id;
+    }
+
     /// Takes the managers as they are now, and what people decided this node is to be.
     fn on_managers(&self, managers: Vec<ManagerPeer>, role: Role);
 }

@@ -9,6 +9,7 @@
 //! | `alerts` | evaluation of health for alerts |
 //! | `dashboard` | hosting of the dashboard: connections of edge proxies, logins, and RPCs as the user |
 //! | `registry` | the cluster's registry: the OCI Distribution API |
+//! | `replication` | the courier between the node's replicator and the leader, and a standby's images |
 //! | `volume_agent` | the node's steps of volume snapshots, restores and moves |
 //! | `builds` | image builds, on this node and relayed to another |
 //! | `images` | the node's images, and access to registries |
@@ -34,6 +35,7 @@ mod managers;
 mod metrics;
 mod node;
 mod registry;
+mod replication;
 mod repositories;
 mod run;
 mod systemd;
@@ -49,6 +51,7 @@ pub use machine::hostname;
 pub use manager::recovery::{autolock, backup};
 pub use metrics::metrics_addr;
 pub use run::{DaemonError, run};
+pub use worker::replicated_volumes;
 pub use worker::{
     AddressPool, ContainerDefaults, DEVICE_FOLDERS, DiskMarks, DnsDefaults, Ipv4Subnet, Nameserver, Remapping,
 };

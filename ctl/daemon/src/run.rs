@@ -14,13 +14,13 @@ use crate::{
     dashboard::{self, DashboardHandler, tunnel::RelayService},
     images::lookup::ImageLookup,
     metrics::{self, MetricsError},
-    node::{Node, NodeError, Services},
+    node::{Node, NodeError, Parts, Services},
     registry::{self, server::ListenError},
-    systemd,
+    replication, systemd,
     volume_agent::VolumeAgent,
 };
 use docker_api::Listener;
-use futures::future::{LocalBoxFuture, join_all};
+use futures::future::{BoxFuture, LocalBoxFuture, join_all};
 use manager::{leader::image_watch::LookUp, recovery::autolock::VaultError};
 use nix::sys::{
     prctl,
@@ -227,6 +227,10 @@ impl Services for NodeServices {
             .add_service(ManagerImagesService::server(node.clone()))
             .add_service(RelayService::server(node.clone(), self.dashboard.clone()))
             .add_service(BuildsService::for_cluster(node.clone()))
+    }
+
+    fn background(&self, node: &Node, parts: &Parts) -> BoxFuture<'static, ()> {
+        Box::pin(replication::run(node.clone(), parts.clone()))
     }
 
     fn image_lookup(&self, node: &Node) -> Arc<dyn LookUp> {

@@ -12,6 +12,7 @@ pub(crate) mod inventory;
 pub(crate) mod log_search;
 pub(crate) mod monitoring;
 pub(crate) mod pending_root;
+pub(crate) mod replication;
 pub(crate) mod trust;
 pub(crate) mod users;
 mod volume_access;

@@ -9,7 +9,11 @@ mod service;
 pub(crate) use service::DistributionService;
 
 use crate::{clock::Clock, consensus::store::Store};
-use manager_core::{images::tracker::Tracker, state::State};
+use manager_core::{
+    images::tracker::Tracker,
+    replication::standby_services,
+    state::{State, records::catalog::ImageName},
+};
 use pki::{Credentials, Peer};
 use proto::{model::NodeId, wire::blobs_client::BlobsClient};
 use std::{
@@ -98,7 +102,16 @@ impl Images {
     fn may_read(&self, state: &State, node: NodeId, repository: &str) -> bool {
         let is_granted = |grant: Arc<(NodeId, String)>| grant.0 == node && grant.1 == repository;
         manager_core::images::access::node_may_read(state, node, repository)
+            || standby_services(state, node)
+                .iter()
+                .filter_map(|service| ImageName::parse(&service.spec.task.container.image))
+                .any(|name| name.repository == repository)
             || self.hints().prefetches.iter().filter_map(Weak::upgrade).any(is_granted)
+    }
+
+    /// Records the cluster port that a node reports, unless it is invalid.
+    pub(crate) fn record_port(&self, node: NodeId, port: u32) {
+        self.hints().ports.extend(u16::try_from(port).ok().filter(|port| *port > 0).map(|port| (node, port)));
     }
 
     /// Returns the address of a node's cluster port. For a worker, only the port is taken from the worker itself.

@@ -162,11 +162,9 @@ impl distribution_server::Distribution for DistributionService {
                 && replication::is_up(&state, source)
                 && (!request.managers_only || access::is_manager(&state, source))
         };
+        self.0.record_port(node, request.port);
         let assignment = {
             let mut hints = self.0.hints();
-            hints
-                .ports
-                .extend(u16::try_from(request.port).ok().filter(|port| *port > 0).map(|port| (node, port)));
             // Nodes do not keep the archives of project files.
             let relays =
                 !request.repository.is_empty() && project_archives::owner(&request.repository).is_none();

@@ -22,6 +22,7 @@ use crate::{
     dispatcher::{AWAKE_PERIOD, Hub, VolumeRefresh},
     images::{Images, replication},
     recovery::backup,
+    replication::Replication,
     volume_backups::{self, VolumeBackups, bucket::Bucket},
 };
 use image_watch::LookUp;
@@ -91,6 +92,8 @@ pub struct LeaderLoop {
     pub volumes: VolumeRefresh,
     /// Snapshots, restores and moves of volumes.
     pub volume_backups: VolumeBackups,
+    /// Replicated volumes.
+    pub replication: Replication,
     /// Copies the state to the bucket, and restores volumes from it.
     pub bucket: Bucket,
 }
@@ -197,6 +200,7 @@ impl LeaderLoop {
             expiry::run(&self.volumes, self.clock),
             volumes::run(&self.volumes),
             volume_backups::run(&self.volume_backups),
+            Box::pin(self.replication.run()),
             Box::pin(self.bucket.run(&self.store)),
             down_node_probe::knock_always(&self.store, &self.leadership)
         );

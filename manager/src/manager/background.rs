@@ -58,6 +58,7 @@ impl Components {
             images: self.images.clone(),
             volumes: self.volumes.clone(),
             volume_backups: self.volume_backups.clone(),
+            replication: self.replication.clone(),
             bucket: self.bucket.clone(),
         }
     }

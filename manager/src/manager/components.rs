@@ -16,6 +16,7 @@ use crate::{
     images::Images,
     leader::membership::Membership,
     recovery::{database::open_disk, force_new_cluster::number, start_error::StartError},
+    replication::Replication,
     volume_backups::{Steps, VolumeBackups, bucket::Bucket},
 };
 
@@ -33,6 +34,7 @@ pub(super) struct Components {
     pub images: Images,
     pub volumes: VolumeRefresh,
     pub volume_backups: VolumeBackups,
+    pub replication: Replication,
     pub containers: Containers,
     pub bucket: Bucket,
     pub logs: LogBroker,
@@ -76,6 +78,7 @@ impl Components {
         let steps = Steps::new(store.clone(), config.credentials.clone(), images.clone());
         Self {
             volume_backups: VolumeBackups::new(volumes.clone(), steps, clock),
+            replication: Replication::new(store.clone(), hub.clone(), images.clone()),
             bucket: Bucket::new(clock, config.bucket.clone()),
             logs: LogBroker::default(),
             questions: NetworkQuestions::default(),

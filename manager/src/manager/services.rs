@@ -13,6 +13,7 @@ use crate::{
         inventory::InventoryService,
         log_search::LogSearchService,
         monitoring::MonitoringService,
+        replication::ReplicationService,
         trust::TrustService,
         users::UsersService,
         volume_backups::VolumeBackupsService,
@@ -57,6 +58,8 @@ impl Components {
             .add_service(AlertsService::server(store.clone(), self.heartbeats.clone()))
             .add_service(self.volume_backups_service().server())
             .add_service(self.volume_backups.steps.grants.server())
+            .add_service(ReplicationService::server(self.replication.clone(), self.volumes.clone()))
+            .add_service(self.replication.server())
             .add_service(self.users_service().server())
             .add_service(DashboardLoginService::server(store.clone()))
             .add_service(self.trust_service().server());
@@ -66,6 +69,7 @@ impl Components {
     fn control_service(&self) -> ControlService {
         let deps = ControlDeps {
             volume_backups: self.volume_backups.clone(),
+            replication: self.replication.clone(),
             volumes: self.volumes.clone(),
             registries: self.config.registries.clone(),
             images: self.images.clone(),

@@ -192,6 +192,10 @@ impl Exchange {
                 self.answer(question);
                 return Ok(());
             }
+            Some(Kind::Replication(demand)) => {
+                self.connector.on_replication_demand(demand.probe_id);
+                return Ok(());
+            }
             Some(Kind::Managers(mut list)) => {
                 let roots = std::mem::take(&mut list.roots_pem);
                 if !roots.is_empty() {

@@ -415,6 +415,7 @@ fn of_node(error: NodeError) -> Status {
         | NodeError::Stopping
         | NodeError::StillJoining(_)
         | NodeError::Needed(_)
+        | NodeError::HasReplicas
         | NodeError::NothingLeft
         | NodeError::HasMajority
         | NodeError::AtWork(_)

@@ -74,6 +74,8 @@ struct Inner {
     leaving: AtomicBool,
     /// The channel of the agent's latest session.
     session: Mutex<Option<Channel>>,
+    /// The last probe ID in the leader's demands for replication reports.
+    replication_demands: watch::Sender<u64>,
 }
 
 impl Managers {
@@ -98,6 +100,7 @@ impl Managers {
             refusals: Mutex::default(),
             leaving: AtomicBool::new(false),
             session: Mutex::default(),
+            replication_demands: watch::Sender::default(),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -115,6 +118,11 @@ impl Managers {
     /// The root certificates that the managers say are to be trusted.
     pub fn roots(&self) -> watch::Receiver<Option<String>> {
         self.inner.roots.subscribe()
+    }
+
+    /// Returns a receiver that is notified of each demand for replication reports, and has the last probe ID.
+    pub(crate) fn replication_demands(&self) -> watch::Receiver<u64> {
+        self.inner.replication_demands.subscribe()
     }
 
     /// Forgets what managers said that are not followed any more.
@@ -385,6 +393,14 @@ impl Connector for Managers {
         if let Err(error) = self.change(|membership| membership.node_access = enabled) {
             warn!(%error, "cannot save the node access setting");
         }
+    }
+
+    fn on_replication_demand(&self, probe_id: u64) {
+        self.inner.replication_demands.send_modify(|last| {
+            if probe_id != 0 {
+                *last = probe_id;
+            }
+        });
     }
 
     fn on_managers(&self, managers: Vec<ManagerPeer>, role: Role) {

@@ -96,6 +96,13 @@ pub enum NodeError {
     /// The cluster can't be founded anew.
     #[error(transparent)]
     Refound(#[from] ForceNewClusterError),
+    /// It was to leave with copies of replicated volumes.
+    #[error(
+        "this node stores copies of replicated volumes: run `shoal node drain` for it on a manager, or turn their \
+         replication off, and retry when `shoal volume ls --cluster` no longer lists it for them; with --force, the \
+         cluster loses these copies"
+    )]
+    HasReplicas,
     /// A manager that is needed.
     #[error("{0}")]
     Needed(String),

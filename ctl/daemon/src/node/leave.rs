@@ -20,6 +20,9 @@ impl Node {
         let _switch = self.engine.switch.lock().await;
         let managers = self.active().as_ref().map(|active| active.parts.managers.clone());
         let Some(managers) = managers else { return self.leave_unresumed(force).await };
+        if !force && self.has_replicas() {
+            return Err(NodeError::HasReplicas);
+        }
         managers.set_leaving(true);
         if let Err(status) = say_goodbye(&managers, force).await {
             // With force the node leaves though nobody hears it.
@@ -30,8 +33,10 @@ impl Node {
             warn!(reason = status.message(), "cannot notify the managers; leaving anyway");
         }
         // Only a daemon that stops ends a node's work without waiting for its membership lock.
-        let Active { parts, manager, reconciler } = self.active().take().ok_or(NodeError::Stopping)?;
+        let Active { parts, manager, reconciler, background } =
+            self.active().take().ok_or(NodeError::Stopping)?;
         reconciler.stop().await;
+        background.stop().await;
         self.build_cache.stop().await;
         parts.agent.clear().await;
         if let Some(manager) = manager {

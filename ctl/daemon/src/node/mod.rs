@@ -27,6 +27,7 @@ mod manager_channel;
 pub(crate) mod manager_rediscovery;
 mod moved;
 mod refound;
+pub(crate) mod replicas;
 pub(crate) mod role_reconciler;
 mod roles;
 mod services;
@@ -112,6 +113,8 @@ struct Active {
     manager: Option<Arc<Manager>>,
     /// Applies the role that the managers assign, and renews the node's certificate.
     reconciler: ReconcilerTask,
+    /// Runs [`Services::background`].
+    background: ReconcilerTask,
 }
 
 /// The components of an active node that outlive a role change.
@@ -122,7 +125,7 @@ pub(crate) struct Parts {
     pub agent: Agent,
 }
 
-/// The role reconciler's task, which is aborted on drop.
+/// A task of an active node, which is aborted on drop.
 struct ReconcilerTask(JoinHandle<()>);
 
 impl ReconcilerTask {
@@ -270,10 +273,11 @@ impl Node {
     async fn stop_components(&self) {
         self.stop_standalone().await;
         let taken = self.active().take();
-        if let Some(Active { parts, manager, reconciler }) = taken {
+        if let Some(Active { parts, manager, reconciler, background }) = taken {
             reconciler.stop().await;
             self.build_cache.stop().await;
             parts.agent.stop().await;
+            background.stop().await;
             self.distribution.disconnect();
             if let Some(manager) = manager {
                 manager.stop().await;
@@ -435,7 +439,8 @@ impl Node {
         }
         let mut active = self.active();
         let reconciler = ReconcilerTask(tokio::spawn(role_reconciler::run(self.clone(), parts.clone())));
-        *active = Some(Active { parts, manager, reconciler });
+        let background = ReconcilerTask(tokio::spawn(self.services.background(self, &parts)));
+        *active = Some(Active { parts, manager, reconciler, background });
     }
 }
 

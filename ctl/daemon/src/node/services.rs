@@ -1,6 +1,7 @@
 //! The services that a node hosts for the layers above it.
 
-use super::Node;
+use super::{Node, Parts};
+use futures::future::BoxFuture;
 use manager::leader::image_watch::LookUp;
 use std::sync::Arc;
 use tonic::service::Routes;
@@ -15,4 +16,7 @@ pub(crate) trait Services: Send + Sync {
 
     /// Returns the resolver with which a manager follows image tags.
     fn image_lookup(&self, node: &Node) -> Arc<dyn LookUp>;
+
+    /// Returns the work that runs while the node is active in a cluster, in either role.
+    fn background(&self, node: &Node, parts: &Parts) -> BoxFuture<'static, ()>;
 }

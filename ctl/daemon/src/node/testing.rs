@@ -1,7 +1,8 @@
 //! A node for unit tests.
 
-use super::{Node, Services};
+use super::{Node, Parts, Services};
 use crate::config::DaemonConfig;
+use futures::future::BoxFuture;
 use manager::leader::image_watch::LookUp;
 use std::{path::Path, sync::Arc};
 use tonic::service::Routes;
@@ -25,6 +26,10 @@ impl Services for Offline {
 
     fn manager_routes(&self, _: &Node) -> Routes {
         panic!("an offline node started a manager")
+    }
+
+    fn background(&self, _: &Node, _: &Parts) -> BoxFuture<'static, ()> {
+        panic!("an offline node became active")
     }
 
     fn image_lookup(&self, _: &Node) -> Arc<dyn LookUp> {

@@ -9,6 +9,7 @@ use super::{
 };
 use manager::recovery::autolock::VaultError;
 use proto::error_chain::full_chain;
+use std::collections::BTreeSet;
 use tracing::warn;
 use worker::{DataKey, StandaloneState};
 use worker_images::ImageStore;
@@ -52,6 +53,10 @@ impl Node {
     /// may run. The caller holds the membership lock and the switch.
     pub(super) async fn exit(&self, if_unreadable: IfUnreadable) -> Result<(), NodeError> {
         let cleared = self.clear_tasks(if_unreadable).await;
+        self.stop_replicator().await;
+        if let Ok(Some(membership)) = self.membership() {
+            self.release_standby_images(membership.node, &BTreeSet::new()).await;
+        }
         cleared.inspect_err(|error| self.set_trouble(Some(full_chain(error))))?;
         self.become_standalone().await
     }

@@ -8,6 +8,7 @@ use crate::{
     dispatcher::{Hub, LogBroker, NetworkQuestions, VolumeRefresh},
     images::Images,
     leader::image_watch::LookUp,
+    replication::Replication,
     rpc::status::{author_of, of_propose},
     volume_backups::VolumeBackups,
 };
@@ -43,6 +44,8 @@ pub struct ControlDeps {
     pub volumes: VolumeRefresh,
     /// Snapshots, restores and moves of volumes.
     pub volume_backups: VolumeBackups,
+    /// Replicated volumes.
+    pub replication: Replication,
     /// Queries external registries.
     pub registries: Arc<dyn LookUp>,
     /// The log streams.

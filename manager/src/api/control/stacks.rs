@@ -16,6 +16,7 @@ use manager_core::{
     queries::{contacts::Liveness, find},
     reconcile::dry_run::{self, DryRunTask},
     releases::{Deployment, Started, deploy},
+    replication::declare_policies as declare_replication,
     requests::{
         stack::{self, Action, Applied, NewIds, StackChange, StackObject},
         ttl,
@@ -62,6 +63,7 @@ impl ControlService {
             implicit_volumes,
             external_volumes,
             volume_backups,
+            replication,
             registry_logins,
             project_paths,
             release,
@@ -82,6 +84,8 @@ impl ControlService {
                 .map_err(|error| Status::invalid_argument(format!("x-backup of volume {volume}: {error}")))?;
             policies.insert(volume, policy);
         }
+        let replication = BTreeMap::from_iter(replication);
+        let mut needs_probe = replication.values().any(|enabled| *enabled);
         let (mut unprobed, mut admission, mut writers) = (None, None, None);
         loop {
             let state = self.state().await?;
@@ -102,12 +106,21 @@ impl ControlService {
                 unprobed = Some(warnings);
                 continue;
             }
+            if std::mem::take(&mut needs_probe) {
+                self.replication.probe_nodes().await;
+                continue;
+            }
             let declared = declare_external(&state, &spec, &external_volumes, &implicit_volumes);
             check_implicit_volumes(&state, &spec, &implicit_volumes)
                 .map_err(|collision| Status::failed_precondition(collision.to_string()))?;
             let (backups, mut warnings) =
                 declare_policies(&state, self.person(), &spec, &policies, Clock::wall())
                     .map_err(of_backup)?;
+            let reports = self.replication.reports(&state);
+            let (replicated, replication_warnings) =
+                declare_replication(&state, &reports, self.person(), &spec, &replication)
+                    .map_err(of_backup)?;
+            warnings.extend(replication_warnings);
             warnings.extend(unprobed.clone().unwrap_or_default());
             warnings.extend(spec.services.iter().filter_map(|one| scope_warning(&one.spec)));
             let contents = stack_contents(&spec, contents.clone()).map_err(of_problems)?;
@@ -142,6 +155,8 @@ impl ControlService {
                 .extend(recorded.map_err(|error| Status::invalid_argument(error.to_string()))?);
             transaction.changes.extend(declared.changes);
             transaction.changes.extend(backups.changes);
+            transaction.expect.extend(replicated.expect);
+            transaction.changes.extend(replicated.changes);
             self.check_route_secrets(&state, &applied.transaction)?;
             let changes = applied.changes.iter().map(wire_change).collect();
             // Proposing authorizes only the first batch, and a step must not run for a release that is denied later.

@@ -18,10 +18,12 @@ mod log_search;
 mod monitoring;
 mod people;
 mod raft;
+mod replication;
 mod rule;
 mod trust;
 mod volume_backups;
 
+pub(crate) use replication::REPORT_BYTES_MAX;
 pub use rule::{Body, Rule, ServedBy, Who};
 
 use crate::caller::CallerKind;
@@ -48,6 +50,7 @@ const RULES: &[&[Rule]] = &[
     monitoring::RULES,
     alerts::RULES,
     volume_backups::RULES,
+    replication::RULES,
 ];
 
 /// All rules.

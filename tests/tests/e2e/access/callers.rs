@@ -96,6 +96,7 @@ impl Caller {
             "/shoal.v1.Distribution/FindImage",
             "/shoal.v1.Blobs/RetainBlobs",
             "/shoal.v1.VolumeBackups/SetBackupPolicy",
+            "/shoal.v1.Replication/SetReplication",
             "/shoal.v1.VolumeAgent/RunVolumeStep",
             "/shoal.v1.VolumeAgent/ReceiveVolume",
         ]
