@@ -14,6 +14,7 @@ tests:
       - {series: 'shoal_node_certificate_expiry_timestamp_seconds', values: 691200x90}
       - {series: 'shoal_root_ca_expiry_timestamp_seconds', values: 7862400x90}
       - {series: 'shoal_service_healthy{service="web"}', values: 1x90}
+      - {series: 'shoal_volume_replication_healthy{volume="db"}', values: 1x90}
       - {series: 'shoal_job_failed{service="mail"}', values: 0x90}
       - {series: 'shoal_edge_requests_total{host="a.test",code="2xx"}', values: 0+95x90}
       - {series: 'shoal_edge_requests_total{host="a.test",code="5xx"}', values: 0+4x90}
@@ -39,6 +40,7 @@ tests:
       - {series: 'shoal_node_certificate_expiry_timestamp_seconds', values: 518400x90}
       - {series: 'shoal_root_ca_expiry_timestamp_seconds', values: 7689600x90}
       - {series: 'shoal_service_healthy{service="web"}', values: 0x90}
+      - {series: 'shoal_volume_replication_healthy{volume="db"}', values: 0x90}
       - {series: 'shoal_job_failed{service="mail"}', values: 1x90}
       - {series: 'shoal_edge_requests_total{host="a.test",code="2xx"}', values: 0+95x90}
       - {series: 'shoal_edge_requests_total{host="a.test",code="5xx"}', values: 0+6x90}
@@ -58,6 +60,7 @@ tests:
           - {labels: '{alertname="ShoalServiceUnhealthy"}', value: 1}
           - {labels: '{alertname="ShoalJobFailed"}', value: 1}
           - {labels: '{alertname="ShoalRouteErrors"}', value: 1}
+          - {labels: '{alertname="ShoalReplicationUnhealthy"}', value: 1}
           - {labels: '{alertname="ShoalBackupFailed"}', value: 1}
           - {labels: '{alertname="ShoalBackupLate"}', value: 1}
 

@@ -80,6 +80,13 @@ groups:
         annotations:
           summary: Host {{ $labels.host }} responds with 5xx. See 'shoal route logs --status 5xx {{ $labels.host }}'.
 
+      - alert: ShoalReplicationUnhealthy
+        expr: min by (volume) (shoal_volume_replication_healthy) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Volume {{ $labels.volume }} may not survive the loss of its node. See 'shoal status'.
+
       - alert: ShoalBackupFailed
         expr: max by (volume, node) (shoal_volume_backup_failed and on (instance) shoal_leader_has_quorum == 1) == 1
         for: 5m

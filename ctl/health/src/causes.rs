@@ -91,7 +91,7 @@ impl<'a> LostNodes<'a> {
         self.get(&volume.node_id).or_else(|| self.recent.iter().copied().find(has_copy))
     }
 
-    fn get(&self, node_id: &str) -> Option<&'a Node> {
+    pub fn get(&self, node_id: &str) -> Option<&'a Node> {
         self.by_id.get(node_id).copied()
     }
 

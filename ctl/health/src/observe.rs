@@ -9,17 +9,23 @@ use crate::{
 use docker_core::cluster::data_path_port;
 use futures::future::{BoxFuture, join_all};
 use proto::wire::{
-    GetClusterRequest, GetHealthSignalsRequest, ListAlertsRequest, ListClusterImagesRequest,
-    ListNodesRequest, ListReleasesRequest, ListRoutesRequest, ListServicesRequest, ListTasksRequest,
-    ListVolumeBackupsRequest, Release, Task, alerts_client::AlertsClient,
-    cluster_images_client::ClusterImagesClient, control_client::ControlClient, ingress_client::IngressClient,
-    monitoring_client::MonitoringClient, volume_backups_client::VolumeBackupsClient,
+    GetClusterRequest, GetHealthSignalsRequest, GetNodeLossForecastRequest, ListAlertsRequest,
+    ListClusterImagesRequest, ListNodesRequest, ListReleasesRequest, ListReplicatedVolumesRequest,
+    ListRoutesRequest, ListServicesRequest, ListTasksRequest, ListVolumeBackupsRequest, Release,
+    ReplicatedVolume, Task, alerts_client::AlertsClient, cluster_images_client::ClusterImagesClient,
+    control_client::ControlClient, ingress_client::IngressClient, monitoring_client::MonitoringClient,
+    replication_client::ReplicationClient, volume_backups_client::VolumeBackupsClient,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+use tokio::time::timeout;
 use tonic::{Code, Response, Status, transport::Channel};
 
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 const CONCURRENT_RPCS: usize = 8;
+const FORECAST_TIMEOUT: Duration = Duration::from_secs(3);
 
 macro_rules! client {
     ($client:ident, $channel:expr) => {
@@ -38,8 +44,32 @@ pub fn observe(channel: Channel) -> BoxFuture<'static, Result<Observed, Status>>
     })
 }
 
+/// Like [`observe()`], with the forecast of each node's loss. That is only a notice, so it is left out if it fails or is slow.
+pub fn observe_with_forecast(channel: Channel) -> BoxFuture<'static, Result<Observed, Status>> {
+    Box::pin(async move {
+        let mut client = client!(MonitoringClient, channel);
+        let forecast = async {
+            let response =
+                timeout(FORECAST_TIMEOUT, client.get_node_loss_forecast(GetNodeLossForecastRequest {})).await;
+            Ok::<_, Status>(response.ok().and_then(Result::ok).map(Response::into_inner))
+        };
+        let (observed, forecast) = tokio::try_join!(observe(channel), forecast)?;
+        Ok(Observed { forecast, ..observed })
+    })
+}
+
+/// Lists the volumes that are replicated, or should be. A cluster without the feature has none.
+pub fn replicated_volumes(channel: Channel) -> BoxFuture<'static, Result<Vec<ReplicatedVolume>, Status>> {
+    Box::pin(async move {
+        let listed = client!(ReplicationClient, channel)
+            .list_replicated_volumes(ListReplicatedVolumesRequest {})
+            .await;
+        Ok(optional(listed)?.volumes)
+    })
+}
+
 async fn objects(channel: &Channel) -> Result<Observed, Status> {
-    let (cluster, nodes, services, images, routes, backups, signals, alerts) = tokio::try_join!(
+    let (cluster, nodes, services, images, routes, backups, signals, alerts, replicated) = tokio::try_join!(
         async { client!(ControlClient, channel).get_cluster(GetClusterRequest {}).await },
         async { client!(ControlClient, channel).list_nodes(ListNodesRequest {}).await },
         async { client!(ControlClient, channel).list_services(ListServicesRequest {}).await },
@@ -57,7 +87,10 @@ async fn objects(channel: &Channel) -> Result<Observed, Status> {
             optional(client!(MonitoringClient, channel).get_health_signals(GetHealthSignalsRequest {}).await)
         },
         async { optional(client!(AlertsClient, channel).list_alerts(ListAlertsRequest {}).await) },
+        replicated_volumes(channel.clone()),
     )?;
+    let spec = cluster.get_ref().spec.clone().unwrap_or_default();
+    let firing = alerts.alerts.iter().filter(|it| it.resolved_at == 0).filter_map(|it| it.incident.as_ref());
     Ok(Observed {
         root_ca: pki::validity(&cluster.get_ref().root_ca_pem),
         nodes: nodes.into_inner().nodes,
@@ -65,7 +98,11 @@ async fn objects(channel: &Channel) -> Result<Observed, Status> {
         images,
         routes,
         backups,
-        data_path_port: data_path_port(&cluster.get_ref().spec.clone().unwrap_or_default()),
+        data_path_port: data_path_port(&spec),
+        autolock: spec.autolock(),
+        edge: spec.edge.unwrap_or_default(),
+        replicated,
+        firing: firing.flat_map(|it| it.effects.iter().chain([it])).map(|it| it.subject.clone()).collect(),
         encryption: cluster.into_inner().encryption,
         signals,
         channels: alerts.channels,

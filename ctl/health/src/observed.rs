@@ -3,12 +3,13 @@
 use proto::{
     model::{alert::DEFAULT_THRESHOLDS, cluster::FEATURE_LEVEL, stack::STACK_LABEL},
     wire::{
-        AlertChannel, AlertThresholds, CertificateValidity, EncryptionStage, EncryptionStatus, HealthSignals,
-        ListClusterImagesResponse, ListRoutesResponse, ListVolumeBackupsResponse, Node, NodeState, Release,
-        Service, Task, TaskState, release, service_spec::Mode,
+        AlertChannel, AlertThresholds, CertificateValidity, EdgeSpec, EncryptionStage, EncryptionStatus,
+        HealthSignals, ListClusterImagesResponse, ListRoutesResponse, ListVolumeBackupsResponse, Node,
+        NodeLossForecast, NodeState, Release, ReplicatedVolume, Service, Task, TaskState, release,
+        service_spec::Mode,
     },
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The cluster objects that the summary is computed from.
 #[derive(Debug, Default)]
@@ -37,6 +38,16 @@ pub struct Observed {
     pub channels: Vec<AlertChannel>,
     /// The releases of recently changed stacks, oldest first, by the stack's name.
     pub releases: BTreeMap<String, Vec<Release>>,
+    /// The subjects of the alerts that are firing.
+    pub firing: BTreeSet<String>,
+    /// The volumes that are replicated, or should be.
+    pub replicated: Vec<ReplicatedVolume>,
+    /// Whether managers need the unlock key after a restart.
+    pub autolock: bool,
+    /// The cluster's settings for routes.
+    pub edge: EdgeSpec,
+    /// What depends on a single node; `None` unless it was requested and the leader provided it.
+    pub forecast: Option<NodeLossForecast>,
 }
 
 impl Observed {

@@ -1,9 +1,9 @@
 //! The result of all checks.
 
 use crate::{
-    Observed,
+    NodeLoss, Observed,
     causes::LostNodes,
-    checks::{backups, certificates, channels, images, nodes, routes, services},
+    checks::{backups, certificates, channels, images, nodes, replication, routes, services},
     encryption,
     incidents::{self, Group},
     notices,
@@ -28,6 +28,8 @@ pub struct Status {
     certificates: Option<Check>,
     /// Also `None` if the cluster has neither data nor a bucket.
     backups: Option<Check>,
+    /// Also `None` without replicated volumes.
+    replication: Option<Check>,
     /// Also `None` if the cluster stores no images.
     images: Option<Check>,
     /// Also `None` without routes.
@@ -40,12 +42,14 @@ pub struct Status {
     pub(crate) incidents: Vec<Group>,
     #[serde(serialize_with = "incidents::serialize")]
     pub(crate) notices: Vec<Incident>,
+    /// What the loss of each node would cost; `None` without a forecast.
+    pub node_loss: Option<NodeLoss>,
 }
 
 /// One check of `shoal status`.
 #[derive(Debug, Clone)]
 pub struct HealthCheck {
-    /// Quorum, Nodes, Services, Rollouts, Certificates, Backups, Images, Routes, Encryption or Alerts.
+    /// Quorum, Nodes, Services, Rollouts, Certificates, Backups, Replication, Images, Routes, Encryption or Alerts.
     pub title: &'static str,
     /// Such as `3 of 3 ready`.
     pub summary: String,
@@ -63,12 +67,14 @@ impl Status {
             rollouts: Some(services::rollouts(observed)),
             certificates: Some(certificates::check(observed, now_ms)),
             backups: backups::check(&observed.backups, &observed.nodes, &lost),
+            replication: replication::check(observed, &lost, now_ms),
             images: images::check(&observed.images, &lost),
             routes: routes::check(observed, &lost),
             encryption: encryption::check(observed),
             alerts: channels::check(&observed.channels),
             volumes: backups::volumes(&observed.backups),
             notices: notices::of(observed, now_ms),
+            node_loss: NodeLoss::of(observed, now_ms),
             ..Self::with_only(nodes::quorum(&observed.nodes))
         };
         status.grouped()
@@ -113,6 +119,7 @@ impl Status {
             rollouts: None,
             certificates: None,
             backups: None,
+            replication: None,
             images: None,
             routes: None,
             encryption: None,
@@ -120,6 +127,7 @@ impl Status {
             volumes: Vec::new(),
             incidents: Vec::new(),
             notices: Vec::new(),
+            node_loss: None,
         }
     }
 
@@ -136,6 +144,7 @@ impl Status {
     pub(crate) fn titled(&self) -> impl Iterator<Item = (&'static str, Option<&Check>)> {
         let optional = [
             (BACKUPS, self.backups.as_ref()),
+            ("Replication", self.replication.as_ref()),
             (IMAGES, self.images.as_ref()),
             ("Routes", self.routes.as_ref()),
             ("Encryption", self.encryption.as_ref()),

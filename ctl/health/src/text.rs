@@ -1,6 +1,8 @@
 //! The text output of `shoal status`: a row for each check, then the incidents and notices.
+//! The alternate form, `{:#}`, lists all risks of node loss.
 
 use crate::{
+    NodeLoss,
     problem::{Harm, Problem},
     status::{BACKUPS, Status},
     wording::one_line,
@@ -30,8 +32,27 @@ impl fmt::Display for Status {
                 }
             }
         }
+        if let Some(loss) = &self.node_loss {
+            // During an incident, what has happened matters more than what could.
+            let shown = if self.healthy { DETAILS_SHOWN } else { 0 };
+            let shown = if f.alternate() { usize::MAX } else { shown };
+            write_node_loss(f, loss, shown)?;
+        }
         write_incidents(f, self)
     }
+}
+
+fn write_node_loss(f: &mut fmt::Formatter<'_>, loss: &NodeLoss, shown: usize) -> fmt::Result {
+    let verdict = if loss.risks.is_empty() { "ok" } else { "notice" };
+    let hint = if shown == 0 && !loss.risks.is_empty() { "; see --node-loss" } else { "" };
+    writeln!(f, "Node loss     {verdict:<9}{}{hint}", loss.summary)?;
+    for risk in loss.risks.iter().take(shown) {
+        writeln!(f, "  {}\n    {}", one_line(&risk.description()), one_line(&risk.command))?;
+    }
+    if shown > 0 && loss.risks.len() > shown {
+        writeln!(f, "  and {} more; --node-loss lists all", loss.risks.len() - shown)?;
+    }
+    Ok(())
 }
 
 fn write_incidents(f: &mut fmt::Formatter<'_>, status: &Status) -> fmt::Result {

@@ -8,4 +8,7 @@ pub struct StatusArgs {
     /// Output format: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
+    /// List everything that would stop or be lost if a node died
+    #[arg(long)]
+    pub node_loss: bool,
 }

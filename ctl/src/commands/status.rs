@@ -10,7 +10,7 @@ use tonic::Code;
 /// Prints the cluster's health, and fails if anything is wrong.
 pub async fn run(session: &Session, args: StatusArgs) -> Result<(), CliError> {
     let client = session.client().await?;
-    let status = match health::observe(client.channel()).await {
+    let status = match health::observe_with_forecast(client.channel()).await {
         Ok(observed) => Status::of(&observed, times::now_ms()),
         Err(error) if is_unavailable(&error) && is_manager(session, &client).await => {
             Status::without_quorum(error.message())
@@ -18,6 +18,7 @@ pub async fn run(session: &Session, args: StatusArgs) -> Result<(), CliError> {
         Err(error) => return Err(CliError::cluster(error)),
     };
     match args.format.as_deref() {
+        None if args.node_loss => session.printer.data(format!("{status:#}"))?,
         None => session.printer.data(status.to_string())?,
         format => inspection::print(session, &[&status], format)?,
     }

@@ -37,6 +37,7 @@
 //! | [`dispatch`] | the assignments and network updates that each node is sent |
 //! | [`cluster`] | membership, elections, certificates, backups, feature levels |
 //! | [`replacement`] | which worker replaces a lost manager |
+//! | [`node_loss`] | what depends on a single node |
 //! | [`node_removal`] | what is removed with a node |
 //! | [`events`] | the events between two states |
 //! | [`log_positions`] | where an interrupted log stream resumes |
@@ -67,6 +68,7 @@ pub mod log_positions;
 pub mod log_search;
 mod moment;
 pub mod networks;
+pub mod node_loss;
 pub mod node_removal;
 pub mod orchestrator;
 pub mod payloads;

@@ -54,7 +54,11 @@ impl Components {
             .add_service(self.images_service().server())
             .add_service(IngressService::server(store.clone(), self.hub.clone()))
             .add_service(InventoryService::server(store.clone(), self.volumes.clone()))
-            .add_service(MonitoringService::server(store.clone(), self.volumes.queries.clone()))
+            .add_service(MonitoringService::server(
+                store.clone(),
+                self.volumes.queries.clone(),
+                self.hub.clone(),
+            ))
             .add_service(AlertsService::server(store.clone(), self.heartbeats.clone()))
             .add_service(self.volume_backups_service().server())
             .add_service(self.volume_backups.steps.grants.server())

@@ -47,6 +47,17 @@ dashboards work. Only managers serve `swarm_manager_*`. Each `container_*` serie
 | --- | --- | --- | --- |
 ";
 
+/// The metrics that need DRBD, which the test cluster lacks.
+const REFERENCE_TAIL: &str = "
+The leader serves these only for replicated volumes, with the primary as `node`:
+
+| Metric | Type | Labels | Description |
+| --- | --- | --- | --- |
+| `shoal_volume_in_sync` | gauge | `node`, `volume` | Whether a volume's standby has every write. |
+| `shoal_volume_replication_healthy` | gauge | `node`, `volume` | Whether a volume's replication has no problem that alerts. |
+| `shoal_volume_round_trip_seconds` | gauge | `node`, `volume` | Round-trip time between a volume's copies, in seconds. |
+";
+
 /// Renders the reference page from scraped responses.
 fn reference(responses: &[&str]) -> String {
     let lines = || responses.iter().flat_map(|response| response.lines());
@@ -66,7 +77,7 @@ fn reference(responses: &[&str]) -> String {
         let labels = Vec::from_iter(labels).join(", ");
         format!("| `{name}` | {} | {labels} | {} |\n", types[name], markdown_text(help))
     };
-    REFERENCE_HEAD.to_owned() + &comments("# HELP ").into_iter().map(row).collect::<String>()
+    REFERENCE_HEAD.to_owned() + &comments("# HELP ").into_iter().map(row).collect::<String>() + REFERENCE_TAIL
 }
 
 #[test]

@@ -3,7 +3,12 @@
 use super::registry::{Metrics, labels};
 use health::{Observed, Status, service_name, stack_of};
 use manager::clock::Clock;
-use std::{collections::BTreeSet, iter::once, time::Duration};
+use proto::wire::replicated_volume::State;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter::once,
+    time::Duration,
+};
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tracing::debug;
@@ -13,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Adds the metrics, unless the cluster cannot be read.
 pub async fn collect(metrics: &mut Metrics, channel: Channel) {
-    match timeout(TIMEOUT, health::observe(channel)).await {
+    match timeout(TIMEOUT, health::observe_with_forecast(channel)).await {
         Ok(Ok(observed)) => add(metrics, &observed, Clock::wall().0),
         Ok(Err(error)) => debug!(%error, "cannot collect health metrics"),
         Err(_) => debug!("collecting health metrics timed out"),
@@ -34,6 +39,8 @@ fn add(metrics: &mut Metrics, observed: &Observed, now_ms: i64) {
     let alerts = status.alerts();
     let subjects: BTreeSet<&String> =
         alerts.iter().flat_map(|it| once(it).chain(&it.effects)).map(|it| &it.subject).collect();
+    add_node_loss(metrics, &status);
+    add_replication(metrics, observed, &subjects);
     for service in observed.live_services() {
         let labels = labels([("service", service_name(service)), ("stack", stack_of(service))]);
         let mut gauge =
@@ -57,6 +64,36 @@ fn add(metrics: &mut Metrics, observed: &Observed, now_ms: i64) {
             &labels,
             run.ended_at.unwrap_or(0) as f64 / 1e3,
         );
+    }
+}
+
+fn add_node_loss(metrics: &mut Metrics, status: &Status) {
+    let mut counts = BTreeMap::<(&str, &str), u32>::new();
+    for risk in status.node_loss.iter().flat_map(|loss| &loss.risks) {
+        for node in &risk.nodes {
+            *counts.entry((node.as_str(), risk.kind)).or_default() += 1;
+        }
+    }
+    for ((node, kind), count) in counts {
+        let help = "Consequences that the loss of a node would have, if any";
+        metrics.gauge("shoal_node_loss_risks", help, &labels([("node", node), ("kind", kind)]), count.into());
+    }
+}
+
+fn add_replication(metrics: &mut Metrics, observed: &Observed, alerting: &BTreeSet<&String>) {
+    for volume in &observed.replicated {
+        let labels = labels([("volume", volume.name.as_str()), ("node", volume.hostname.as_str())]);
+        let mut gauge =
+            |name: &'static str, help: &str, value: f64| metrics.gauge(name, help, &labels, value);
+        let is_in_sync = volume.state() == State::InSync;
+        gauge("shoal_volume_in_sync", "Whether a volume's standby has every write", is_in_sync.into());
+        let is_healthy = !alerting.contains(&format!("replication/{}", volume.name));
+        let help = "Whether a volume's replication has no problem that alerts";
+        gauge("shoal_volume_replication_healthy", help, is_healthy.into());
+        if volume.round_trip_us > 0 {
+            let help = "Round-trip time between a volume's copies, in seconds";
+            gauge("shoal_volume_round_trip_seconds", help, volume.round_trip_us as f64 / 1e6);
+        }
     }
 }
 

@@ -91,7 +91,7 @@ pub(crate) fn check(
             continue;
         };
         let object = Object::new("volume", &volume.name, &volume.stack, "volumes");
-        let harm = if volume.is_unreachable && !volume.services.is_empty() { Harm::Data } else { Harm::Risk };
+        let harm = if needs_restore(volume) { Harm::Data } else { Harm::Risk };
         let problem = match command {
             Some(command) => object.problem(harm, reason, &command).advise_command(),
             None => object.problem(
@@ -173,10 +173,14 @@ fn has_short_keep(volume: &VolumeBackupStatus) -> bool {
     policy.is_some_and(|policy| policy.check_keep().is_err())
 }
 
+/// A restore would discard the newer writes on a standby, so the `Replication` check reports those volumes.
+fn needs_restore(volume: &VolumeBackupStatus) -> bool {
+    volume.is_unreachable && !volume.services.is_empty() && !volume.has_standby
+}
+
 /// Returns whether a volume's services wait for its node, and a restore could start them on another now.
 pub fn awaits_restore(listed: &ListVolumeBackupsResponse, volume: &VolumeBackupStatus) -> bool {
-    volume.is_unreachable
-        && !volume.services.is_empty()
+    needs_restore(volume)
         && !listed.holds_services
         && volume.snapshots.first().is_some_and(|it| it.mode() != BackupMode::Dump)
         && listed
@@ -199,11 +203,11 @@ pub fn backup_problem(
     };
     let running = listed.operations.iter().find(|it| !it.is_finished && it.volumes.contains(&volume.name));
     let (reason, command) = match volume.snapshots.first() {
-        Some(_) if volume.is_unreachable && !volume.services.is_empty() && listed.holds_services => {
+        Some(_) if needs_restore(volume) && listed.holds_services => {
             let command = "shoal swarm backup resume --services".to_owned();
             (format!("its restore is on hold; {last}"), Some(command))
         }
-        Some(snapshot) if volume.is_unreachable && !volume.services.is_empty() => {
+        Some(snapshot) if needs_restore(volume) => {
             let options = match snapshot.mode() {
                 BackupMode::Dump => "-o FILE ",
                 _ if is_lost => "",

@@ -7,6 +7,7 @@ pub(crate) mod crashes;
 pub(crate) mod data_path;
 pub(crate) mod images;
 pub(crate) mod nodes;
+pub(crate) mod replication;
 pub(crate) mod responses;
 pub(crate) mod routes;
 pub(crate) mod services;

@@ -2,6 +2,7 @@
 
 mod checks;
 mod incidents;
+mod node_loss;
 mod signals;
 
 use crate::{Observed, Status};

@@ -13,6 +13,7 @@ pub mod login;
 mod logs;
 mod networks;
 mod node;
+mod node_loss;
 mod nodes;
 mod overview;
 pub mod releases;
@@ -104,7 +105,7 @@ impl Visit {
     }
 }
 
-/// Returns the incidents for a page that shows the health of objects. The overview runs the checks itself.
+/// Returns the incidents for a page that shows the health of objects. The overview and a node's page run the checks themselves.
 async fn incidents(api: &Api, page: &Page) -> Result<Vec<Incident>, Status> {
     match page {
         Page::Services
@@ -112,7 +113,6 @@ async fn incidents(api: &Api, page: &Page) -> Result<Vec<Incident>, Status> {
         | Page::Stacks
         | Page::Stack(_)
         | Page::StackLogs(_)
-        | Page::Node(_)
         | Page::Route(_, RouteTab::Overview) => {
             Ok(health::Status::of(&health::observe(api.0.clone()).await?, now_ms()).incidents())
         }

@@ -1,6 +1,6 @@
 //! The page of one node.
 
-use super::{charts, nodes, tasks};
+use super::{charts, node_loss, nodes, tasks};
 use crate::{
     actions::{Action, Kind},
     api::Api,
@@ -16,15 +16,31 @@ use proto::wire::{
 use tonic::Status;
 
 pub async fn load(api: &Api, cx: &Context, id: &str, load: &Load) -> Result<Markup, Status> {
-    let (node, allocations, tasks) = tokio::try_join!(
+    let (node, allocations, tasks, observed) = tokio::try_join!(
         api.get_node(GetNodeRequest { node: id.to_owned() }),
         api.list_allocations(ListAllocationsRequest {}),
         api.list_tasks(ListTasksRequest { nodes: vec![id.to_owned()], brief: true, ..Default::default() }),
+        health::observe_with_forecast(api.0.clone()),
     )?;
-    Ok(view(cx, &node, allocations.nodes.get(&node.id).copied().unwrap_or_default(), &tasks.tasks, load))
+    let health = health::Status::of(&observed, cx.now_ms);
+    Ok(view(
+        cx,
+        &node,
+        allocations.nodes.get(&node.id).copied().unwrap_or_default(),
+        &tasks.tasks,
+        load,
+        &health,
+    ))
 }
 
-fn view(cx: &Context, node: &Node, allocation: NodeAllocation, tasks: &[Task], load: &Load) -> Markup {
+fn view(
+    cx: &Context,
+    node: &Node,
+    allocation: NodeAllocation,
+    tasks: &[Task],
+    load: &Load,
+    health: &health::Status,
+) -> Markup {
     let spec = node.spec.clone().unwrap_or_default();
     let down = node.status.as_ref().filter(|status| status.state() == NodeState::Down);
     let button = |kind| Action { name: nodes::name(node).to_owned(), ..Action::new(kind, &node.id) }.button();
@@ -37,8 +53,9 @@ fn view(cx: &Context, node: &Node, allocation: NodeAllocation, tasks: &[Task], l
     };
     html! {
         (ui::object_heading(&Page::Nodes, nodes::name(node), status::node(node).badge(), buttons))
-        (incident::list(&cx.caller, &cx.incidents, &|part| incident::is_about_node(part, nodes::name(node))))
+        (incident::list(&cx.caller, &health.incidents(), &|part| incident::is_about_node(part, nodes::name(node))))
         (facts(node, allocation, load))
+        @if let Some(loss) = &health.node_loss { (node_loss::of_node(loss, nodes::name(node))) }
         (charts::section(cx, load, load_series::Kind::Node, false))
         (tasks::section(cx, tasks, std::slice::from_ref(node), "shoal service explain SERVICE"))
         (ui::labels(&spec.labels))

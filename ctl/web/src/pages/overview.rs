@@ -1,6 +1,6 @@
 //! The overview: the incidents that `shoal status` finds, then its checks, the nodes and the latest events.
 
-use super::{events, nodes::Fleet};
+use super::{events, node_loss, nodes::Fleet};
 use crate::{
     api::Api,
     load::Load,
@@ -18,7 +18,7 @@ pub async fn load(api: &Api, cx: &Context, load: &Load) -> Result<Markup, Status
     let events =
         async { if cx.caller.may_open(&Page::Events) { events::fetch(api).await } else { Ok(Vec::new()) } };
     let (observed, fleet, events) =
-        tokio::try_join!(health::observe(api.0.clone()), Fleet::fetch(api), events)?;
+        tokio::try_join!(health::observe_with_forecast(api.0.clone()), Fleet::fetch(api), events)?;
     let status = health::Status::of(&observed, cx.now_ms);
     let incidents = status.incidents();
     Ok(html! {
@@ -27,6 +27,7 @@ pub async fn load(api: &Api, cx: &Context, load: &Load) -> Result<Markup, Status
         (incident::list(&cx.caller, &incidents, &|_| true))
         div.checks { @for check in status.health_checks() { (tile(&check)) } }
         (fleet.summary(SHOWN, load))
+        @if let Some(loss) = &status.node_loss { (node_loss::summary(loss)) }
         (events::summary(cx, &events, SHOWN))
     })
 }
@@ -41,7 +42,7 @@ fn list_of(check: &HealthCheck) -> Page {
     match check.title {
         "Services" | "Rollouts" => Page::Services,
         "Certificates" => Page::Certificates,
-        "Backups" => Page::Volumes,
+        "Backups" | "Replication" => Page::Volumes,
         "Alerts" => Page::Alerts,
         "Images" => Page::Images,
         "Routes" => Page::Routes,

@@ -11,7 +11,7 @@ use crate::{
 use maud::{Markup, html};
 use proto::wire::{
     ClusterVolume, ListClusterVolumesRequest, ListVolumeBackupsRequest, ListVolumeBackupsResponse,
-    VolumeBackupStatus, cluster_volume,
+    ReplicatedVolume, VolumeBackupStatus, cluster_volume, replicated_volume::State,
 };
 use tonic::{Code, Status};
 
@@ -29,11 +29,15 @@ const SET_POLICY: &str = "shoal volume update --backup @daily VOLUME";
 pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
     let listed = api.list_cluster_volumes(ListClusterVolumesRequest::default()).await?;
     let backups = backups(api, "").await?;
+    let replicated = health::replicated_volumes(api.0.clone()).await?;
     Ok(html! {
         (cx.heading("Persistent data on all nodes.", ui::nothing()))
         (ui::missing_nodes(&listed.failures))
+        @for it in replicated.iter().filter(|it| !it.problem.is_empty()) {
+            (notice(Tone::Warning, &format!("{}: {}", it.name, it.problem), None))
+        }
         (notices(&listed.volumes, &backups))
-        (LIST.view(cx, &listed.volumes, keywords, |it| row(cx, it, &backups)))
+        (LIST.view(cx, &listed.volumes, keywords, |it| row(cx, it, &backups, &replicated)))
     })
 }
 
@@ -88,7 +92,13 @@ fn keywords(listed: &ClusterVolume) -> String {
     format!("{} {} {}", listed.name(), listed.hostname, listed.services.join(" "))
 }
 
-fn row(cx: &Context, listed: &ClusterVolume, backups: &ListVolumeBackupsResponse) -> Row<8> {
+fn row(
+    cx: &Context,
+    listed: &ClusterVolume,
+    backups: &ListVolumeBackupsResponse,
+    replicated: &[ReplicatedVolume],
+) -> Row<8> {
+    let replicated = replicated.iter().find(|it| it.name == listed.name() && it.node_id == listed.node_id);
     let backup = backup_of(listed, backups);
     let volume = listed.volume.clone().unwrap_or_default();
     let cells = [
@@ -97,7 +107,7 @@ fn row(cx: &Context, listed: &ClusterVolume, backups: &ListVolumeBackupsResponse
             cluster_volume::Status::Lost => ui::text(format!("{} (removed)", listed.hostname)),
             _ => ui::link(&Page::Node(listed.node_id.clone()), &listed.hostname),
         },
-        ui::text(&volume.driver),
+        html! { (volume.driver) @if let Some(it) = replicated { " " (replication(it)) } },
         ui::service_links(&listed.services),
         ui::text(volume.containers),
         ui::text(backup.and_then(|it| it.size_bytes).map(format::bytes).unwrap_or_default()),
@@ -105,6 +115,22 @@ fn row(cx: &Context, listed: &ClusterVolume, backups: &ListVolumeBackupsResponse
         html! { @if volume.created_at > 0 { (cx.time(volume.created_at)) } },
     ];
     Row(format!("{}-{}", listed.node_id, volume.name), cells)
+}
+
+fn replication(volume: &ReplicatedVolume) -> Markup {
+    let tone = match volume.state() {
+        State::Unavailable => Tone::Bad,
+        State::Degraded => Tone::Warning,
+        _ if !volume.problem.is_empty() => Tone::Warning,
+        State::InSync => Tone::Good,
+        _ => Tone::Busy,
+    };
+    let standby = match (volume.standby_hostname.as_str(), volume.round_trip_us) {
+        ("", _) => "No standby".to_owned(),
+        (name, 0) => format!("Standby on {name}"),
+        (name, us) => format!("Standby on {name}, {:.1} ms away", us as f64 / 1e3),
+    };
+    html! { (tone.badge(&format::sentence(&health::replication_state(volume)))) (ui::detail(&standby)) }
 }
 
 pub fn last_backup(cx: &Context, volume: &VolumeBackupStatus) -> Markup {

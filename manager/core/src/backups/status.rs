@@ -118,6 +118,7 @@ fn of_copy(
     now: Timestamp,
 ) -> wire::VolumeBackupStatus {
     let slots = mounters(state, &copy.name, copy.node);
+    let group = state.backups().replication.group_of(&copy.name, copy.node);
     let policy = stored_policy(state, &copy.name, copy.node);
     let is_scheduled = policy.is_some_and(|it| it.policy.cron.is_some());
     let mut status = set.map(|set| of_set(state, set, all, is_scheduled, now)).unwrap_or_default();
@@ -139,6 +140,7 @@ fn of_copy(
         is_unprotected: policy.is_none() && keeps_data(&slots, &copy.name),
         is_unreachable: !is_ready(state, copy.node),
         is_removed: false,
+        has_standby: group.is_some_and(|it| it.pair.standby.is_some()),
         ..status
     }
 }

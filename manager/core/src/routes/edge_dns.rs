@@ -60,7 +60,7 @@ impl EdgeAddresses {
 }
 
 /// Returns the addresses in a node's label, or else the one that it advertises or connects from.
-fn addresses(node: &Node) -> Vec<IpAddr> {
+pub(crate) fn addresses(node: &Node) -> Vec<IpAddr> {
     if let Some(label) = node.spec.labels.get(PUBLIC_ADDR_LABEL) {
         return label.split(',').filter_map(|address| address.trim().parse().ok()).collect();
     }

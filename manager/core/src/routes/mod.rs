@@ -19,6 +19,7 @@ pub use config::{EdgeConfig, EdgeDelta};
 pub use edge::replace_proxy;
 pub(crate) use edge::{decide, has_eligible_node};
 pub use edge_dns::EdgeAddresses;
+pub(crate) use edge_dns::addresses as public_addresses;
 pub use listing::{list, warnings};
 pub use secrets::{SecretUse, changed_secret_uses};
 pub(crate) use traefik::{translates_labels, with_label_routes, with_stack_label_routes};

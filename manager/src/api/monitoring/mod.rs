@@ -1,6 +1,7 @@
 //! The Monitoring service: collects health signals and load history from the nodes.
 
 mod history;
+mod node_loss;
 mod path_checks;
 mod signals;
 mod view;
@@ -8,10 +9,11 @@ mod view;
 use crate::{
     clock::Clock,
     consensus::store::Store,
-    dispatcher::NodeQueries,
+    dispatcher::{Hub, NodeQueries},
     rpc::status::{author_of, of_propose},
 };
 use futures::{FutureExt, StreamExt, stream};
+use node_loss::Forecaster;
 use path_checks::PathChecks;
 use proto::{
     model::NodeId,
@@ -37,14 +39,16 @@ pub struct MonitoringService {
     queries: NodeQueries,
     signals: Collector,
     path_checks: Arc<PathChecks>,
+    forecaster: Forecaster,
 }
 
 impl MonitoringService {
     /// Returns the service for a listener.
-    pub fn server(store: Store, queries: NodeQueries) -> monitoring_server::MonitoringServer<Self> {
+    pub fn server(store: Store, queries: NodeQueries, hub: Hub) -> monitoring_server::MonitoringServer<Self> {
         let signals = Collector::new(queries.clone());
         let path_checks = PathChecks::new(store.clone(), queries.clone());
-        monitoring_server::MonitoringServer::new(Self { store, queries, signals, path_checks })
+        let forecaster = Forecaster::new(hub);
+        monitoring_server::MonitoringServer::new(Self { store, queries, signals, path_checks, forecaster })
     }
 
     async fn share(&self, node: NodeId, request: LoadHistoryRequest) -> Option<(NodeId, LoadHistory)> {
@@ -68,6 +72,18 @@ impl monitoring_server::Monitoring for MonitoringService {
         let mut signals = View::of(state, author.person.as_ref()).signals(&reports, author.clock.now());
         self.path_checks.add_faults(&mut signals);
         Ok(Response::new(signals))
+    }
+
+    async fn get_node_loss_forecast(
+        &self,
+        request: Request<wire::GetNodeLossForecastRequest>,
+    ) -> Result<Response<wire::NodeLossForecast>, Status> {
+        let author = author_of(&request)?;
+        let state = self.store.current().await.map_err(of_propose)?;
+        let forecast = self.forecaster.get(&state, author.person.as_ref()).await;
+        forecast
+            .map(Response::new)
+            .map_err(|error| Status::internal(format!("cannot forecast node loss: {error}")))
     }
 
     async fn check_data_path(

@@ -6,4 +6,5 @@ pub(super) const RULES: &[Rule] = &[
     read("/shoal.v1.Monitoring/GetHealthSignals", Who::Viewer, ServedBy::Leader).by_stack(),
     read("/shoal.v1.Monitoring/GetLoadHistory", Who::Viewer, ServedBy::Leader).by_stack(),
     read("/shoal.v1.Monitoring/CheckDataPath", Who::Admin, ServedBy::Leader),
+    read("/shoal.v1.Monitoring/GetNodeLossForecast", Who::Viewer, ServedBy::Leader).by_stack(),
 ];
