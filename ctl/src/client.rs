@@ -16,7 +16,8 @@ use proto::wire::{
     locks_client::LocksClient, log_search_client::LogSearchClient,
     manager_images_client::ManagerImagesClient, monitoring_client::MonitoringClient,
     node_backups_client::NodeBackupsClient, node_engine_client::NodeEngineClient,
-    node_local_client::NodeLocalClient, node_plugins_client::NodePluginsClient, trust_client::TrustClient,
+    node_local_client::NodeLocalClient, node_plugins_client::NodePluginsClient,
+    replication_client::ReplicationClient, trust_client::TrustClient,
     volume_backups_client::VolumeBackupsClient,
 };
 use std::{
@@ -130,6 +131,11 @@ impl Client {
     /// Returns the client for snapshots, restores and moves of volumes.
     pub fn volume_backups(&self) -> VolumeBackupsClient<Channel> {
         VolumeBackupsClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client for replicated volumes.
+    pub fn replication(&self) -> ReplicationClient<Channel> {
+        ReplicationClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// The calls about who is let into the cluster.

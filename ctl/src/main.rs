@@ -1,5 +1,5 @@
-//! `shoal`: one binary for the CLI, the daemon, container shims, edge proxies and userspace WireGuard. A link to it named
-//! `dockerd` or `docker` replaces Docker's binary of that name.
+//! `shoal`: one binary for the CLI, the daemon, container shims, edge proxies, userspace WireGuard and the replicator. A link to
+//! it named `dockerd` or `docker` replaces Docker's binary of that name.
 
 use std::{env, path::Path, process::ExitCode};
 
@@ -27,6 +27,9 @@ fn main() -> ExitCode {
     match args.next() {
         Some(command) if command == "shim" => return worker_runtime::shim::main_with_edge(args, edge::main),
         Some(command) if command == worker_wireguard::COMMAND => return worker_wireguard::main(args),
+        Some(command) if command == replicator::COMMAND => {
+            return replicator::main(args, daemon::replicated_volumes);
+        }
         Some(command) if command == builder::fetch::HELPER_COMMAND => return builder::fetch::helper_main(),
         _ => {}
     }

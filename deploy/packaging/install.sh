@@ -64,6 +64,18 @@ install_restic() {
   fi
 }
 
+# The packages only suggest drbd-utils, because Debian's recommends a mail server.
+install_drbd() {
+  if has drbdsetup && has resize2fs; then return; fi
+  if has apt-get; then
+    apt_get install -y --no-install-recommends drbd-utils e2fsprogs
+  elif has dnf; then
+    dnf install -y --setopt=install_weak_deps=False drbd-utils e2fsprogs
+  else
+    zypper --non-interactive install --no-recommends drbd-utils e2fsprogs
+  fi
+}
+
 main() {
   if has apt-get; then format=deb; elif has dnf || has zypper; then format=rpm; else format=tar; fi
   download=
@@ -99,6 +111,7 @@ main() {
     tar) tar -xzf "$file" --strip-components=1 && deploy/install; return ;;
   esac
   has restic || install_restic || echo "install.sh: cannot install restic: install version 0.14 or newer to back up volumes" >&2
+  install_drbd || echo "install.sh: cannot install drbd-utils and e2fsprogs: install them to replicate volumes" >&2
   echo "Installed $(/usr/bin/shoal --version). Next: 'shoal system check', then 'shoal swarm init' for a new cluster."
 }
 

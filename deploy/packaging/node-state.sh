@@ -1,9 +1,11 @@
 # shellcheck shell=sh
 # Functions for deploy/install and the packages' scripts. They work without a running daemon.
 
-data_dir() {
-  sed -n "s/^ *data-dir *= *[\"']\([^\"']*\).*/\1/p" /etc/shoal/config.toml 2>/dev/null | grep . || echo /var/lib/shoal
+setting() { # KEY DEFAULT
+  sed -n "s/^ *$1 *= *[\"']\([^\"']*\).*/\1/p" /etc/shoal/config.toml 2>/dev/null | grep . || echo "$2"
 }
+
+data_dir() { setting data-dir /var/lib/shoal; }
 
 # True also if the membership file is lost, but not during an incomplete join or leave.
 is_in_cluster() (
@@ -24,6 +26,11 @@ check_removable() {
     echo "cannot remove Shoal: this host has containers; remove those of 'shoal ps -a' with 'shoal rm -f', and disable all plugins" >&2
     return 1
   fi
+}
+
+# The replicator outlives a daemon that ran without systemd. Versions before 0.4 have none.
+stop_replicator() { # BINARY
+  "$1" replicator stop "$(setting run-dir /run/shoal)" 2>/dev/null || true
 }
 
 warn_of_unpackaged_files() {

@@ -10,7 +10,8 @@ Summary: Container orchestrator in the style of Docker Swarm
 License: Apache-2.0
 AutoReqProv: no
 Requires: glibc >= %{glibc}, libgcc_s.so.1()(64bit), libseccomp.so.2()(64bit), nftables, iproute, ca-certificates
-Recommends: git-core, restic >= 0.14
+Recommends: e2fsprogs, git-core, restic >= 0.14
+Suggests: drbd-utils
 
 %description
 Shoal builds images, runs containers and schedules services across a cluster,
@@ -50,6 +51,7 @@ fi
 check_removable || exit 1
 systemctl --quiet disable shoal.service
 if [ -d /run/systemd/system ]; then systemctl stop shoal.service shoal-containers.service; fi
+stop_replicator /usr/bin/shoal
 
 %postun
 if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi

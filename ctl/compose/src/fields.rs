@@ -9,6 +9,10 @@ use crate::{
 };
 use std::{cell::RefCell, collections::BTreeSet};
 
+/// The error for an `x-replication` that would protect nothing.
+pub const MISPLACED_REPLICATION: &str =
+    "has no effect here: set it on a volume in the top-level volumes, or on a writable bind mount";
+
 /// A map whose keys are being read.
 pub struct Fields<'a> {
     /// The entries. Reading them directly does not mark a key as known.
@@ -254,7 +258,12 @@ impl<'a> Fields<'a> {
     /// Notes every key that nobody asked for.
     pub fn finish(self) {
         let known = self.known.borrow();
-        for (key, _) in self.map.iter() {
+        for (key, node) in self.map.iter() {
+            // A map or a list of this name is the user's own extension, such as a YAML anchor.
+            if key.text == "x-replication" && !known.contains("x-replication") && node.scalar_text().is_some()
+            {
+                self.report.error(&key.place, &self.at(&key.text), MISPLACED_REPLICATION);
+            }
             if known.contains(key.text.as_str()) || key.text.starts_with("x-") {
                 continue;
             }

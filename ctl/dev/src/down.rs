@@ -6,7 +6,7 @@ use crate::{
     folders,
     host_link::HostLink,
     lock::Lock,
-    members::{Scope, stored_ids},
+    members::{Scope, stop_replicator, stored_ids},
     mounts, process,
     record::Record,
 };
@@ -58,7 +58,12 @@ pub async fn down(options: DownOptions, progress: &(dyn Fn(&str) + Send + Sync))
     let paths = vec![roots.run().to_owned(), roots.data().to_owned()];
     progress("killing remaining containers");
     let scope = Scope { paths: paths.clone(), ids };
-    blocking(move || scope.end()).await?;
+    let run_dirs = Vec::from_iter(names.iter().map(|name| roots.node_run(name)));
+    blocking(move || {
+        run_dirs.iter().for_each(|run_dir| stop_replicator(run_dir));
+        scope.end()
+    })
+    .await?;
     progress("removing the network");
     HostLink::new(&roots, &options.name).remove().await?;
     blocking(move || mounts::unmount_below(&paths)).await?;

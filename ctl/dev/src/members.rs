@@ -87,6 +87,13 @@ impl Scope {
     }
 }
 
+/// Stops a node's replicator, whose devices would stay attached if it were killed. A failure must not prevent the cleanup.
+pub(crate) fn stop_replicator(run_dir: &Path) {
+    if let Err(error) = replicator::stop(run_dir) {
+        tracing::warn!(run_dir = %run_dir.display(), %error, "cannot detach the replicated volumes");
+    }
+}
+
 /// Returns the engine ID and the node ID in a daemon's data directory. The cluster's record lacks them for a node that is
 /// outside the cluster or has joined it again.
 pub(crate) fn stored_ids(data_dir: &Path) -> Vec<String> {

@@ -7,7 +7,7 @@ use crate::{
     fabric::{Fabric, Plug},
     folders,
     formation::{self, Patience},
-    members::{Scope, stored_ids},
+    members::{Scope, stop_replicator, stored_ids},
     mounts, process,
     record::Record,
     roots::LOG,
@@ -221,6 +221,7 @@ impl Node {
         let id = Record::load(&self.roots)?.and_then(|record| record.ids.get(&self.name).cloned());
         let run = self.roots.node_run(&self.name);
         let paths = vec![run.clone(), self.data_dir(), self.namespace()];
+        stop_replicator(&run);
         Scope { paths, ids: id.into_iter().chain(stored_ids(&self.data_dir())).collect() }.end()?;
         mounts::unmount_below(&[run.clone(), self.data_dir()])?;
         folders::clear(&run, &[LOG])?;

@@ -179,8 +179,8 @@ pub struct DaemonArgs {
     /// are valid
     #[arg(long)]
     pub validate: bool,
-    /// Stop the containers of a daemon that has exited, each within its grace period, and exit; systemd runs this at
-    /// shutdown
+    /// Stop the containers of a daemon that has exited, each within its grace period, detach its replicated volumes, and
+    /// exit; systemd runs this at shutdown
     #[arg(long, conflicts_with = "validate")]
     pub stop_containers: bool,
 }

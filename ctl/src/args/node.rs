@@ -123,7 +123,8 @@ pub struct UpdateArgs {
 #[command(after_help = "\
 Each service moves its tasks as in a rolling update: it follows its --update-parallelism and
 its --update-order, and never drops below its --min-available. To undo a drain, run
-'shoal node update --availability active NODE'.")]
+'shoal node update --availability active NODE'. Replicated volumes switch to their standbys; the
+command fails if one cannot.")]
 pub struct DrainArgs {
     /// Stop the remaining tasks after this long, regardless of their services' settings [default: no
     /// deadline]

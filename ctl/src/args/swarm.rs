@@ -198,6 +198,10 @@ pub struct UpdateArgs {
     /// Default backup policy for the volumes of services, as in 'volume update --backup', or 'off'
     #[arg(long, value_name = "POLICY")]
     pub volume_backup: Option<String>,
+    /// Replicate the volumes of services by default, as in 'volume update --replication'; a change restarts their tasks
+    /// once
+    #[arg(long, value_name = "MODE", value_parser = ["on", "off"])]
+    pub volume_replication: Option<String>,
     /// Percentages above which 'status' and alerts report a problem; 100 disables a check
     /// [default: disk=85,memory=90,cpu=90,errors=5]
     #[arg(long, value_name = "THRESHOLDS")]
@@ -205,7 +209,7 @@ pub struct UpdateArgs {
     /// Replace the WireGuard keys of all nodes, one node at a time
     #[arg(long)]
     pub rotate_wireguard_keys: bool,
-    /// Return immediately instead of waiting for --encrypt or --rotate-wireguard-keys to complete
+    /// Return immediately instead of waiting for --encrypt, --rotate-wireguard-keys or --volume-replication to complete
     #[arg(short, long)]
     pub detach: bool,
 }

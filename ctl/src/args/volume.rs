@@ -29,7 +29,7 @@ pub enum VolumeCommand {
     Import(ImportArgs),
     /// Select the copy of a volume that services use, or set its owner
     Adopt(AdoptArgs),
-    /// Set the backup policy of a volume
+    /// Set the backup policy or the replication of a volume
     Update(UpdateArgs),
     /// Manage snapshots of volumes
     #[command(subcommand)]
@@ -151,6 +151,11 @@ pub struct ImportArgs {
 
 /// Options of `volume adopt`.
 #[derive(Debug, Args)]
+#[command(after_help = "\
+For a replicated volume, this makes the node's copy the primary although it may lack acknowledged
+writes, also for the volumes that are mounted with it. Use it only if the other node will not
+return, and power that node off first. It keeps its files in its data directory, as
+volumes/.replicated/GROUP.diverged-EPOCH.")]
 pub struct AdoptArgs {
     /// Node that has the copy, by name or ID
     #[arg(long, value_name = "NODE", value_parser = NonEmptyStringValueParser::new())]

@@ -1,25 +1,34 @@
 //! Arguments of the `shoal volume` commands for backup policies, snapshots, restores and moves.
 
-use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
+use clap::{ArgGroup, Args, Subcommand, builder::NonEmptyStringValueParser};
 use std::path::PathBuf;
 
 /// Options of `volume update`.
 #[derive(Debug, Args)]
-#[command(after_help = "The options replace the volume's whole policy. No task is restarted.")]
+#[command(after_help = "\
+The backup options replace the volume's whole backup policy, and restart no task. A change of
+replication converts the volume and those that are mounted with it, and restarts their tasks once.")]
+#[command(group = ArgGroup::new("policy").args(["backup", "replication"]).required(true).multiple(true))]
 pub struct UpdateArgs {
     /// Backup policy: a cron expression, optionally followed by comma-separated keep=DURATION, copies=N, mode=MODE,
     /// max-pause=DURATION and service=SERVICE; 'off' for no scheduled snapshots; or 'default' for the cluster's policy
     #[arg(long, value_name = "POLICY")]
-    pub backup: String,
+    pub backup: Option<String>,
     /// Shell command whose output is stored with mode=dump; it runs in the service's task
-    #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "COMMAND", requires = "backup", value_parser = NonEmptyStringValueParser::new())]
     pub backup_command: Option<String>,
     /// Shell command to run in the service's task before the data is captured
-    #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "COMMAND", requires = "backup", value_parser = NonEmptyStringValueParser::new())]
     pub backup_before: Option<String>,
     /// Shell command to run in the service's task after the data is captured
-    #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "COMMAND", requires = "backup", value_parser = NonEmptyStringValueParser::new())]
     pub backup_after: Option<String>,
+    /// Mirror the volume to a standby node, which takes over if its node fails; 'default' follows the cluster's setting
+    #[arg(long, value_name = "MODE", value_parser = ["on", "off", "default"])]
+    pub replication: Option<String>,
+    /// Return immediately instead of waiting for --replication to complete
+    #[arg(short, long)]
+    pub detach: bool,
     /// Volume name
     #[arg(value_name = "VOLUME", value_parser = NonEmptyStringValueParser::new())]
     pub name: String,
@@ -152,6 +161,9 @@ mod tests {
     fn an_empty_or_conflicting_argument_never_selects_a_default() {
         for (line, kind) in [
             ("update --backup off ''", ErrorKind::InvalidValue),
+            ("update db", ErrorKind::MissingRequiredArgument),
+            ("update --replication yes db", ErrorKind::InvalidValue),
+            ("update --replication on --backup-before sync db", ErrorKind::MissingRequiredArgument),
             ("restore --as '' db", ErrorKind::InvalidValue),
             ("restore --snapshot '' db", ErrorKind::InvalidValue),
             ("restore --as copy -o db.tar db", ErrorKind::ArgumentConflict),

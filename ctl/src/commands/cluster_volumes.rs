@@ -1,12 +1,16 @@
 //! The `shoal volume` commands that go through the managers, for the volumes of any node.
 
-use super::{Session, cluster_support, inspection, several::Refusals, volume::FILTERS, volume_backups};
+use super::{
+    Session, cluster_support, inspection, replication, several::Refusals, volume::FILTERS, volume_backups,
+};
 use crate::{
     args::volume::{AdoptArgs, LsArgs, RmArgs, VolumeInspectArgs},
     client::Client,
     error::CliError,
     output::{
-        cluster_volumes::{Inspected, LISTING, notes, row},
+        cluster_volumes::{
+            Inspected, LISTING, REPLICATED_LISTING, notes, replication_notes, replication_of, row,
+        },
         listing,
     },
     parse::filters,
@@ -35,11 +39,15 @@ pub async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
         let (name, driver, labels) = (volume.name, volume.driver, volume.labels);
         matches(&LocalVolume { name, driver, labels, users, ..Default::default() }, &filters)
     });
-    let format = listing::Format::choose(&LISTING, args.list.format.as_deref(), args.list.quiet);
-    let rows = copies.iter().map(|copy| row(copy, &backups)).collect();
-    session.printer.data(listing::render(&LISTING, &format, rows)?)?;
+    let replicated = replication::list(&client).await.map_err(CliError::cluster)?;
+    let is_any_replicated = copies.iter().any(|copy| replication_of(copy, &replicated.volumes).is_some());
+    let columns = if is_any_replicated { &REPLICATED_LISTING } else { &LISTING };
+    let format = listing::Format::choose(columns, args.list.format.as_deref(), args.list.quiet);
+    let rows = copies.iter().map(|copy| row(copy, &backups, &replicated.volumes)).collect();
+    session.printer.data(listing::render(columns, &format, rows)?)?;
     if format.is_table() {
         notes(&copies, &backups).iter().for_each(|note| session.printer.note(note));
+        replication_notes(&copies, &replicated).iter().for_each(|note| session.printer.note(note));
     }
     Ok(())
 }
@@ -47,10 +55,13 @@ pub async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
 /// Describes one copy of each volume.
 pub async fn inspect(session: &Session, args: VolumeInspectArgs) -> Result<(), CliError> {
     let request = ListClusterVolumesRequest { sizes: true, node: args.node.unwrap_or_default() };
-    let listed = list(session, &session.client().await?, request).await?;
+    let client = session.client().await?;
+    let listed = list(session, &client, request).await?;
+    let replicated = replication::list(&client).await.map_err(CliError::cluster)?.volumes;
     let (mut found, mut refusals) = (Vec::new(), Refusals::default());
     for name in &args.names {
-        found.extend(refusals.take(listed.only_copy(name).map(Inspected::from).map_err(CliError::cluster))?);
+        let inspected = listed.only_copy(name).map(|copy| Inspected::new(copy, &replicated));
+        found.extend(refusals.take(inspected.map_err(CliError::cluster))?);
     }
     inspection::print(session, &found, args.format.as_deref())?;
     refusals.finish()

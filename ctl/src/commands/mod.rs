@@ -38,6 +38,7 @@ pub mod plugin;
 pub mod port_forward;
 mod project_delivery;
 pub mod registry;
+mod replication;
 mod resolve_target;
 mod retry;
 mod route;

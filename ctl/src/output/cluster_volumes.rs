@@ -2,7 +2,7 @@
 
 use super::{
     listing::{Listing, Row},
-    sizes, times, volume_operations,
+    replication, sizes, times, volume_operations,
 };
 use docker_core::times::rfc3339;
 use gotmpl::Value;
@@ -12,7 +12,10 @@ use proto::{
         BackupPolicy,
         host_path::{MOVED_FROM_LABEL, is_host_path, storage_name},
     },
-    wire::{ClusterVolume, ListVolumeBackupsResponse, VolumeBackupStatus, cluster_volume::Status},
+    wire::{
+        ClusterVolume, ListReplicatedVolumesResponse, ListVolumeBackupsResponse, ReplicatedVolume,
+        VolumeBackupStatus, cluster_volume::Status,
+    },
 };
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -30,14 +33,26 @@ pub const LISTING: Listing = Listing {
         ("Services", "SERVICES"),
         ("LastBackup", "LAST BACKUP"),
         ("BackupPolicy", "BACKUP POLICY"),
+        ("Standby", "STANDBY"),
+        ("Replication", "REPLICATION"),
     ],
     table: "{{.Name}}\t{{.Node}}\t{{.Owner}}\t{{.Status}}\t{{.Size}}\t{{.LastBackup}}\t{{.Services}}",
     quiet: "{{.Name}}",
 };
 
+/// The columns if a listed volume is replicated.
+pub const REPLICATED_LISTING: Listing = Listing {
+    table: "{{.Name}}\t{{.Node}}\t{{.Standby}}\t{{.Replication}}\t{{.Owner}}\t{{.Status}}\t{{.Size}}\t{{.LastBackup}}\t{{.Services}}",
+    ..LISTING
+};
+
 /// Returns the row of one copy.
-pub fn row(copy: &ClusterVolume, backups: &ListVolumeBackupsResponse) -> Row {
-    let (volume, backup) = (Inspected::from(copy), backup_of(copy, backups));
+pub fn row(
+    copy: &ClusterVolume,
+    backups: &ListVolumeBackupsResponse,
+    replicated: &[ReplicatedVolume],
+) -> Row {
+    let (volume, backup) = (Inspected::new(copy, replicated), backup_of(copy, backups));
     let size = volume.size.or(backup.and_then(|it| it.size_bytes));
     let policy = backup.and_then(|it| BackupPolicy::try_from(it.policy.clone()?).ok());
     let suffix = if volume.reachable || copy.status() == Status::Lost { "" } else { " (unreachable)" };
@@ -52,7 +67,26 @@ pub fn row(copy: &ClusterVolume, backups: &ListVolumeBackupsResponse) -> Row {
         ("Services", Value::from(volume.services.join(", "))),
         ("LastBackup", Value::from(backup.map(|it| last_backup(it, backups.now)).unwrap_or_default())),
         ("BackupPolicy", Value::from(policy.map(|policy| policy.to_string()).unwrap_or_default())),
+        ("Standby", Value::from(volume.standby)),
+        ("Replication", Value::from(volume.replication)),
     ])
+}
+
+/// Returns the replication status of a copy.
+pub fn replication_of<'a>(
+    copy: &ClusterVolume,
+    replicated: &'a [ReplicatedVolume],
+) -> Option<&'a ReplicatedVolume> {
+    replicated.iter().find(|it| it.name == copy.name() && it.node_id == copy.node_id)
+}
+
+/// Returns the lines below the table about replication: the cluster's default, and the problems of the listed copies.
+pub fn replication_notes(copies: &[ClusterVolume], listed: &ListReplicatedVolumesResponse) -> Vec<String> {
+    let default = listed.default_enabled.then(|| "Volumes are replicated by default.".to_owned());
+    let volumes = copies.iter().filter_map(|copy| replication_of(copy, &listed.volumes));
+    let problems =
+        volumes.filter(|it| !it.problem.is_empty()).map(|it| format!("{}: {}", it.name, it.problem));
+    default.into_iter().chain(problems).collect()
 }
 
 fn backup_of<'a>(
@@ -117,10 +151,14 @@ pub struct Inspected {
     services: Vec<String>,
     containers: u32,
     moved_to: Option<String>,
+    standby: String,
+    replication: String,
 }
 
-impl From<&ClusterVolume> for Inspected {
-    fn from(copy: &ClusterVolume) -> Self {
+impl Inspected {
+    /// Describes a copy.
+    pub fn new(copy: &ClusterVolume, replicated: &[ReplicatedVolume]) -> Self {
+        let replicated = replication_of(copy, replicated);
         let volume = copy.volume.clone().unwrap_or_default();
         Self {
             name: volume.name,
@@ -143,6 +181,8 @@ impl From<&ClusterVolume> for Inspected {
             services: copy.services.clone(),
             containers: volume.containers,
             moved_to: moved_to(copy),
+            standby: replicated.map(|it| it.standby_hostname.clone()).unwrap_or_default(),
+            replication: replicated.map(replication::state).unwrap_or_default(),
         }
     }
 }

@@ -43,6 +43,7 @@ pub mod quote;
 pub mod registries;
 pub mod release_order;
 pub mod releases;
+pub mod replication;
 pub mod root_rotation;
 pub mod route_report;
 pub mod routes;

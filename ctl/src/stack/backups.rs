@@ -46,8 +46,8 @@ fn declared<'a>(project: &'a Project, stack: &str) -> Vec<(String, &'a At<Backup
 }
 
 /// Moves the policies of project paths to the volumes or host paths that `spec` mounts in their place.
-pub fn follow_project_paths(
-    policies: &mut HashMap<String, wire::BackupPolicy>,
+pub fn follow_project_paths<Policy>(
+    policies: &mut HashMap<String, Policy>,
     mounts: &[ProjectMount],
     spec: &wire::StackSpec,
 ) {

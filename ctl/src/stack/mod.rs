@@ -27,6 +27,7 @@ pub mod ports;
 pub mod pre_start;
 pub mod project_files;
 pub mod rejected;
+pub mod replication;
 mod resources;
 mod rollout;
 mod routes;

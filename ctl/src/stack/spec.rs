@@ -2,7 +2,7 @@
 
 use super::{
     backups, converter::Converter, network_spec::network_specs, networks::Networks, origins::StackOrigins,
-    payloads::payload_specs, ports::ChosenPorts, service,
+    payloads::payload_specs, ports::ChosenPorts, replication, service,
 };
 use compose::{
     At, Finding, Report,
@@ -20,8 +20,9 @@ pub const NAMESPACE: &str = "com.docker.stack.namespace";
 
 /// Returns the spec of a stack, which is incomplete if the report has errors.
 pub fn stack_spec(project: &Project, stack: &str, report: &Report) -> wire::StackSpec {
-    // Backup policies are sent separately, but their errors are reported with the others.
+    // Policies are sent separately, but their errors are reported with the others.
     backups::policies(project, stack, report);
+    replication::policies(project, stack, report);
     convert(project, stack, &mut StackOrigins::default(), report)
 }
 

@@ -76,9 +76,14 @@ async fn older_managers_get_no_request_that_they_would_apply_in_part() {
     let path = directory.path().join("compose.yaml");
     let file = "services: {db: {image: app, volumes: ['db:/data']}}\nvolumes: {db: {x-backup: '@daily'}}";
     fs::write(&path, file).unwrap();
+    let replicated = directory.path().join("replicated.yaml");
+    fs::write(&replicated, file.replace("x-backup: '@daily'", "x-replication: true")).unwrap();
     for args in [
         vec!["stack", "deploy", "-c", path.to_str().unwrap(), "shop"],
         vec!["swarm", "update", "--volume-backup", "@daily"],
+        vec!["stack", "deploy", "-c", replicated.to_str().unwrap(), "shop"],
+        vec!["swarm", "update", "--volume-replication", "on"],
+        vec!["volume", "update", "--replication", "on", "db"],
         vec!["node", "drain", "--move-volumes", "w1"],
         vec!["volume", "restore", "--undo", "db"],
     ] {

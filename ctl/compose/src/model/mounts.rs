@@ -1,7 +1,10 @@
 //! `volumes` and `tmpfs` of a service.
 
 use super::Backup;
-use crate::{fields::Fields, place::At};
+use crate::{
+    fields::{Fields, MISPLACED_REPLICATION},
+    place::At,
+};
 use proto::{
     model::{TmpfsMountOptions, TmpfsOptionError, mount_options::ANYWHERE_LABEL},
     tmpfs::{TmpfsOptions, mount_options},
@@ -26,6 +29,8 @@ pub struct Mount {
     pub options: Vec<At<MountOption>>,
     /// The backup policy of a bind mount's source, from `x-backup`.
     pub backup: Option<At<Backup>>,
+    /// Whether a bind mount's source is replicated, from `x-replication`.
+    pub replication: Option<At<bool>>,
 }
 
 /// An option for one type of mount.
@@ -102,6 +107,7 @@ pub(super) fn read(service: &Fields) -> Vec<Mount> {
             tmpfs_mode: mode.map(|mode| text.with(mode)),
             options: options.collect(),
             backup: None,
+            replication: None,
         });
     }
     mounts
@@ -197,11 +203,31 @@ fn mount(fields: Fields) -> Option<Mount> {
         let message = "only a writable bind mount has its own policy: for a volume, set x-backup in the top-level volumes";
         fields.report.error(&backup.place, &backup.path, message);
     }
+    let is_writable_bind = !read_only && kind.as_deref() == Some(&MountKind::Bind);
+    let replication = replication(&fields, is_writable_bind);
     fields.accepted(&["consistency"]);
     fields.not_honoured(&[("image", "image mounts are not supported")]);
     if target.is_none() {
         fields.report.error(fields.place, &fields.path, "a mount target is required: add target: /PATH");
     }
     fields.finish();
-    Some(Mount { kind: kind?, source, target: target?, read_only, tmpfs_size, tmpfs_mode, options, backup })
+    Some(Mount {
+        kind: kind?,
+        source,
+        target: target?,
+        read_only,
+        tmpfs_size,
+        tmpfs_mode,
+        options,
+        backup,
+        replication,
+    })
+}
+
+fn replication(fields: &Fields, is_writable_bind: bool) -> Option<At<bool>> {
+    let key = fields.truth("x-replication")?;
+    if !is_writable_bind {
+        fields.report.error(&key.place, &key.path, MISPLACED_REPLICATION);
+    }
+    Some(key)
 }

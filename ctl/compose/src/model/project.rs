@@ -48,6 +48,8 @@ pub struct Volume {
     pub labels: Vec<(String, At<String>)>,
     /// Its backup policy, from `x-backup`.
     pub backup: Option<At<Backup>>,
+    /// Whether it is replicated, from `x-replication`.
+    pub replication: Option<At<bool>>,
 }
 
 /// A secret or a config.
@@ -136,6 +138,7 @@ fn volume(key: At<String>, node: &Node, report: &Report) -> Option<Volume> {
             driver_opts: vec![],
             labels: vec![],
             backup: None,
+            replication: None,
         });
     }
     let fields = Fields::of(node, key.path.clone(), report)?;
@@ -149,6 +152,7 @@ fn volume(key: At<String>, node: &Node, report: &Report) -> Option<Volume> {
         driver_opts: fields.pairs("driver_opts"),
         labels: fields.pairs("labels"),
         backup: Backup::read(&fields, "x-backup"),
+        replication: fields.truth("x-replication"),
     };
     fields.finish();
     Some(volume)

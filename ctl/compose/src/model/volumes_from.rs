@@ -122,6 +122,7 @@ impl Project {
                     driver_opts: Vec::new(),
                     labels: Vec::new(),
                     backup: None,
+                    replication: None,
                 });
             }
             shared.push(mount.clone());

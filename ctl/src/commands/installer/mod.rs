@@ -75,7 +75,10 @@ impl Installer<'_> {
                 self.start().await?;
             }
         }
-        self.install_restic().await
+        let remedy = "To back up volumes, install restic 0.14 or newer on the host.";
+        self.install_optional("install restic", "install_restic", remedy).await?;
+        let remedy = "To replicate volumes, install drbd-utils and e2fsprogs on the host.";
+        self.install_optional("install drbd-utils", "install_drbd", remedy).await
     }
 
     /// Copies a package to the host and unpacks it, which changes nothing else. Returns the source's version.
@@ -138,13 +141,16 @@ impl Installer<'_> {
         self.shell.run("use the host, because 'shoal system check' failed", &words).await
     }
 
-    async fn install_restic(&mut self) -> Result<(), InstallError> {
-        match self.shell.run("install restic", &["install_restic"]).await {
-            // Only backups need it, and some distributions have no package.
+    async fn install_optional(
+        &mut self,
+        action: &'static str,
+        step: &str,
+        remedy: &str,
+    ) -> Result<(), InstallError> {
+        match self.shell.run(action, &[step]).await {
+            // A node runs without it, and some distributions have no package.
             Err(error @ InstallError::Step { .. }) => {
-                self.printer.warning(&format!(
-                    "{error}\nTo back up volumes, install restic 0.14 or newer on the host."
-                ));
+                self.printer.warning(&format!("{error}\n{remedy}"));
                 Ok(())
             }
             installed => installed.map(drop),

@@ -163,9 +163,9 @@ install_packages() { # NAME...
     set -- install -qy --no-install-recommends --no-remove -o DPkg::Use-Pty=0 "$@"
     apt_get "$@" || { apt_get -q update && apt_get "$@"; }
   elif has dnf; then
-    dnf install -y "$@"
+    dnf install -y --setopt=install_weak_deps=False "$@"
   elif has zypper; then
-    zypper --non-interactive install "$@"
+    zypper --non-interactive install --no-recommends "$@"
   else
     fail "the host has no apt-get, dnf or zypper: install $* yourself"
   fi
@@ -186,6 +186,11 @@ install_restic() {
   if has restic || install_packages restic; then return; fi
   if has dnf; then echo "on RHEL and its derivatives, restic is in EPEL: enable that repository first"; fi
   return 1
+}
+
+install_drbd() {
+  if has drbdsetup && has resize2fs; then return; fi
+  install_packages drbd-utils e2fsprogs
 }
 
 # The unit has Type=notify, so the socket accepts requests when this returns.

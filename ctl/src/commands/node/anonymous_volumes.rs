@@ -1,6 +1,6 @@
 //! The anonymous volumes that a plain `node drain` moves.
 
-use super::{Session, own_name};
+use super::{Session, own_name, switchover};
 use crate::{client::Client, commands::volume_backups::operation::Operations, error::CliError};
 use proto::{
     model::anonymous_volumes::is_of_service,
@@ -43,8 +43,8 @@ pub async fn move_away(
 
 async fn list(client: &Client, node: &str) -> Result<Vec<String>, CliError> {
     let request = ListNodeDataRequest { node: own_name::resolve(client, node).await? };
-    let response = client.inventory().list_node_data(request).await.map_err(CliError::cluster)?;
-    Ok(movable(&response.into_inner().data))
+    let response = switchover::remaining_data(client, request).await.map_err(CliError::cluster)?;
+    Ok(movable(&response.data))
 }
 
 /// Returns the anonymous volumes of services that no other data keeps on the node.

@@ -1,6 +1,6 @@
 //! Warns about the data that stays on a node when it is drained or removed.
 
-use super::own_name;
+use super::{own_name, switchover};
 use crate::{builds::counted, client::Client, error::CliError};
 use proto::wire::{ListNodeDataRequest, ListNodeDataResponse, NodeData, NodeSnapshots};
 use tonic::Code;
@@ -17,9 +17,14 @@ pub enum Departure {
 /// Returns the warning for a node with data. Call it before the change: a removal drops records, and a drained leader steps down.
 pub async fn warning(client: &Client, node: &str, departure: Departure) -> Result<Option<String>, CliError> {
     let request = ListNodeDataRequest { node: own_name::resolve(client, node).await? };
-    match client.inventory().list_node_data(request).await {
-        Ok(response) => {
-            let ListNodeDataResponse { data, snapshots } = response.into_inner();
+    let listed = match departure {
+        Departure::Drain => switchover::remaining_data(client, request).await,
+        Departure::Removal => {
+            client.inventory().list_node_data(request).await.map(tonic::Response::into_inner)
+        }
+    };
+    match listed {
+        Ok(ListNodeDataResponse { data, snapshots }) => {
             // A drain copies the snapshots first.
             let abandoned =
                 describe_snapshots(node, &snapshots).filter(|_| matches!(departure, Departure::Removal));

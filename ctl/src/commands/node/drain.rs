@@ -1,6 +1,6 @@
 //! `node drain`.
 
-use super::{Session, anonymous_volumes, data, own_name, update};
+use super::{Session, anonymous_volumes, data, own_name, switchover, update};
 use crate::{
     args::node::{DrainArgs, UpdateArgs},
     client::Client,
@@ -86,7 +86,7 @@ async fn move_volumes(
 ) -> Result<(), CliError> {
     let request = ListNodeDataRequest { node: own_name::resolve(&operations.client, node).await? };
     let data = retry::until_over(session, &mut operations.client, async |client: &Client| {
-        Ok(Some(client.inventory().list_node_data(request.clone()).await?.into_inner().data))
+        Ok(Some(switchover::remaining_data(client, request.clone()).await?.data))
     })
     .await?;
     let mut moved: Vec<String> = Vec::new();
@@ -103,8 +103,10 @@ async fn move_volumes(
 
 /// Waits until a node can be removed.
 async fn wait(session: &Session, client: &Client, node: &str) -> Result<(), CliError> {
-    wait_for_tasks(session, client, node).await?;
-    wait_for_snapshots(session, client.clone(), node).await
+    let mut client = client.clone();
+    Box::pin(switchover::wait(session, &mut client, node)).await?;
+    wait_for_tasks(session, &client, node).await?;
+    wait_for_snapshots(session, client, node).await
 }
 
 /// Waits while the leader copies the snapshots that only a node holds, and warns about those that remain.

@@ -10,6 +10,7 @@ pub mod own_name;
 mod ps;
 mod rm;
 mod role;
+mod switchover;
 mod taints;
 mod update;
 

@@ -4,7 +4,7 @@ use super::{
     Session, anonymous_volumes, backups,
     build::{Overrides, Plan},
     converge::Wait,
-    diff, images, left_over, project, project_files, release, rollback,
+    diff, images, left_over, project, project_files, release, replication, rollback,
     takeover::{Takeover, find_project},
     unprotected,
 };
@@ -28,11 +28,12 @@ use proto::{
 /// Builds a stack's images, applies its spec, and waits for it to converge.
 pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     let mut applied = ApplyStackResponse::default();
+    let mut replicated = Vec::new();
     let mut takeover: Option<Takeover> = None;
     let mut result = match apply(session, &args, &mut takeover).await {
         Ok(None) => return Ok(()),
-        Ok(Some((client, response))) => {
-            applied = response;
+        Ok(Some((client, response, volumes))) => {
+            (applied, replicated) = (response, volumes);
             let following = Box::pin(follow(session, client, &args, &mut applied));
             match &mut takeover {
                 Some(takeover) => takeover.signals.guard(following).await,
@@ -48,6 +49,9 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     }
     if let Ok(outcome @ (DeployOutcome::Succeeded | DeployOutcome::AwaitingPromotion)) = result {
         result = project_delivery::verify(session, &applied.services).await.map(|()| outcome);
+        if result.is_ok() && !replicated.is_empty() {
+            result = Box::pin(replication::wait(session, &replicated, &args.wait)).await.map(|()| outcome);
+        }
     }
     if let Some(spec) = applied.stack.as_ref().and_then(|stack| stack.spec.as_ref()).filter(|_| !is_undone) {
         result = result.map_err(|error| release::mark_unknown(error, &spec.name, applied.release.as_ref()));
@@ -63,12 +67,12 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
 }
 
 /// Builds and applies the stack, and prints the changes. Returns `None` after a dry run. Sets `takeover` before it stops a
-/// container.
+/// container. The names are those of the volumes with `x-replication: true`.
 async fn apply(
     session: &Session,
     args: &DeployArgs,
     takeover: &mut Option<Takeover>,
-) -> Result<Option<(Client, ApplyStackResponse)>, CliError> {
+) -> Result<Option<(Client, ApplyStackResponse, Vec<String>)>, CliError> {
     let when = images::when(&args.resolve_image)?;
     let read = project::read(&args.project, args.stack.as_deref())?;
     let mut request = read.request(session, args.prune, args.dry_run)?;
@@ -127,6 +131,8 @@ async fn apply(
     if let Some(takeover) = takeover {
         takeover.stop(session, &client, &read, &request).await?;
     }
+    let replicated =
+        request.replication.iter().filter(|(_, is_on)| **is_on).map(|(name, _)| name.clone()).collect();
     let applied = match client.control().apply_stack(request).await {
         Ok(response) => response.into_inner(),
         Err(status) if takeover.is_some() => return Err(read.rejection(status)),
@@ -143,7 +149,7 @@ async fn apply(
     for notice in notices(&applied, &pinned) {
         session.printer.note(&notice);
     }
-    Ok(Some((client, applied)))
+    Ok(Some((client, applied, replicated)))
 }
 
 /// Waits for an accepted deployment and its rollback, and keeps the release in `applied` current.

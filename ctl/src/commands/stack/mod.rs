@@ -21,6 +21,7 @@ mod project;
 mod project_files;
 mod ps;
 mod release;
+mod replication;
 mod rm;
 mod rm_volumes;
 mod rollback;

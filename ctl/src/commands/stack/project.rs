@@ -11,14 +11,14 @@ use crate::{
     error::{CliError, ComposeErrors},
     stack::{
         self, backups, deployed, fixed_addresses, kernel_options, one_shot, project_files::Checkout,
-        rejected, split_keys, stack_spec,
+        rejected, replication, split_keys, stack_spec,
     },
 };
 use compose::{Loaded, Report, Source};
 use proto::{
     content_digest::{Algorithm, ContentDigest},
     convert::check_stack_size,
-    model::cluster::VOLUMES_LEVEL,
+    model::cluster::{STORAGE_LEVEL, VOLUMES_LEVEL},
     wire::{ApplyStackRequest, Content, GetClusterRequest, ListNetworksRequest, ServiceSpec, StackSpec},
 };
 use std::{collections::BTreeMap, path::Path};
@@ -116,12 +116,15 @@ fn env_files(args: &ProjectArgs, working_dir: &str) -> Vec<String> {
 impl Read {
     /// Rejects the keys that need a higher feature level than the cluster has.
     pub async fn require_support(&self, client: &Client, spec: &StackSpec) -> Result<(), CliError> {
-        let policies = backups::unsupported(&self.loaded.project, &self.report);
-        if !policies.is_empty()
-            && cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level
-                < VOLUMES_LEVEL
-        {
-            return Err(ComposeErrors(policies).into());
+        for (policies, level) in [
+            (backups::unsupported(&self.loaded.project, &self.report), VOLUMES_LEVEL),
+            (replication::unsupported(&self.loaded.project, &self.report), STORAGE_LEVEL),
+        ] {
+            if !policies.is_empty()
+                && cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level < level
+            {
+                return Err(ComposeErrors(policies).into());
+            }
         }
         let problems = cluster_support::unsupported_in_stack(client, spec).await?;
         if problems.is_empty() {
@@ -223,6 +226,7 @@ impl Read {
             release: Some(Default::default()),
             implicit_volumes,
             volume_backups: backups::policies(project, &self.stack, &self.report),
+            replication: replication::policies(project, &self.stack, &self.report),
             external_volumes: stack::external_volumes(project, &self.stack),
             ..Default::default()
         };

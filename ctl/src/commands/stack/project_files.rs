@@ -73,6 +73,7 @@ pub async fn plan(
     }
     plan.add_labels(spec);
     backups::follow_project_paths(&mut request.volume_backups, &survey.mounts, spec);
+    backups::follow_project_paths(&mut request.replication, &survey.mounts, spec);
     project::print_warnings(session, &plan.report);
     if plan.report.has_errors() {
         return Err(ComposeErrors(plan.report.errors()).into());

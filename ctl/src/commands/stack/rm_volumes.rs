@@ -82,7 +82,7 @@ pub async fn confirm(session: &Session, client: &Client, args: &RmArgs) -> Resul
         backups.clear();
     }
     if !(args.force || defined.is_empty() && backups.is_empty()) {
-        let rows = defined.iter().map(|copy| row(copy, &overview)).collect();
+        let rows = defined.iter().map(|copy| row(copy, &overview, &[])).collect();
         let table = render(&LISTING, &Format::choose(&LISTING, None, false), rows)?;
         let snapshots = if backups.is_empty() { String::new() } else { format!("all snapshots of {names}") };
         let subject = match (defined.is_empty(), backups.is_empty()) {

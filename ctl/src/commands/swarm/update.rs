@@ -4,7 +4,7 @@ use super::{Session, encryption, unlock_key};
 use crate::{
     args::swarm::{ClusterArgs, UpdateArgs},
     client::Client,
-    commands::{alert, cluster_support, retry, volume_backups::policy},
+    commands::{alert, cluster_support, replication, retry, volume_backups::policy},
     error::CliError,
     output,
     parse::alert_thresholds,
@@ -29,7 +29,7 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     let thresholds = thresholds.and_then(|parsed| problems.take("--alert-threshold", parsed));
     problems.finish(())?;
     let volume_backup = args.volume_backup.as_deref().map(policy::for_cluster).transpose()?;
-    let client = session.client().await?;
+    let mut client = session.client().await?;
     let wanted = |cluster: &Cluster| {
         let mut spec = changed(cluster, &args.cluster);
         if args.rotate_wireguard_keys {
@@ -49,6 +49,10 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
             session.printer.note(&output::encryption::port_notice(&spec.data_path.unwrap_or_default()));
         }
     }
+    let goal = match &args.volume_replication {
+        Some(policy) => Some(Box::pin(replication::set(session, &client, "", policy)).await?),
+        None => None,
+    };
     if let Some(request) = volume_backup {
         policy::set(session, &client, request).await?;
     }
@@ -64,7 +68,10 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
         session.printer.note(output::encryption::TURNED_OFF);
     }
     if !args.detach && (encrypt == Some(true) || args.rotate_wireguard_keys) {
-        encryption::wait(session, client, is_switching, args.rotate_wireguard_keys).await?;
+        encryption::wait(session, client.clone(), is_switching, args.rotate_wireguard_keys).await?;
+    }
+    if let Some(goal) = goal.filter(|_| !args.detach) {
+        replication::wait_or_cancel(session, &mut client, &goal, false).await?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use crate::{
     error::CliError,
     host::Host,
 };
-use preflight::Options;
+use preflight::{Check, Options, State};
 use proto::model::{Problems, data_path::DATA_PATH_PORT};
 use proto::wire::{InfoRequest, ListNodesRequest, Role};
 use std::net::{IpAddr, SocketAddr};
@@ -56,12 +56,22 @@ pub async fn run(session: &Session, args: CheckArgs) -> Result<(), CliError> {
         data_path_port: args.data_path_port.or(membership.data_path_port).unwrap_or(DATA_PATH_PORT),
         wireguard_port: args.wireguard_port.or(membership.wireguard_port),
     };
-    let checks = preflight::run(&options).await;
+    let mut checks = preflight::run(&options).await;
+    checks.push(replication());
     match args.format.as_deref() {
         None => session.printer.data(preflight::table(&checks))?,
         format => inspection::print(session, &checks, format)?,
     }
     preflight::unfit(&checks).map_or(Ok(()), |unfit| Err(unfit.into()))
+}
+
+/// Reports whether the host can hold replicated volumes. They are optional, so this never warns.
+fn replication() -> Check {
+    let found = match replicator::probe() {
+        Ok(()) => "available".to_owned(),
+        Err(cause) => format!("optional, and not available: {cause}"),
+    };
+    Check { name: "replication".to_owned(), state: State::Ok, found, remedy: String::new() }
 }
 
 /// Collects the cluster's ports, the addresses of this node and the managers and, on a manager, those of all nodes.

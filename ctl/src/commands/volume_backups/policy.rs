@@ -1,16 +1,31 @@
 //! `volume update` and `swarm update --volume-backup`.
 
 use super::rejection;
-use crate::{args::volume_backups::UpdateArgs, client::Client, commands::Session, error::CliError};
+use crate::{
+    args::volume_backups::UpdateArgs,
+    client::Client,
+    commands::{Session, replication},
+    error::CliError,
+};
 use proto::{
     model::{BackupMode, BackupPolicy, Problems},
     wire::{self, SetBackupPolicyRequest},
 };
 
-/// Sets or removes the policy of a volume.
+/// Sets or removes the backup and replication policies of a volume.
 pub async fn update(session: &Session, args: UpdateArgs) -> Result<(), CliError> {
-    let request = for_volume(&args)?;
-    set(session, &session.client().await?, request).await?;
+    let backup = args.backup.as_deref().map(|backup| for_volume(backup, &args)).transpose()?;
+    let mut client = session.client().await?;
+    let goal = match &args.replication {
+        Some(policy) => Some(Box::pin(replication::set(session, &client, &args.name, policy)).await?),
+        None => None,
+    };
+    if let Some(request) = backup {
+        set(session, &client, request).await?;
+    }
+    if let Some(goal) = goal.filter(|_| !args.detach) {
+        replication::wait_or_cancel(session, &mut client, &goal, false).await?;
+    }
     Ok(session.printer.line(&args.name)?)
 }
 
@@ -25,11 +40,11 @@ pub async fn set(
     Ok(())
 }
 
-fn for_volume(args: &UpdateArgs) -> Result<SetBackupPolicyRequest, Problems> {
+fn for_volume(backup: &str, args: &UpdateArgs) -> Result<SetBackupPolicyRequest, Problems> {
     const FLAG: &str = "--backup";
     let (volume, scripts) =
         (args.name.clone(), [&args.backup_command, &args.backup_before, &args.backup_after]);
-    if args.backup == "default" {
+    if backup == "default" {
         if scripts.iter().any(|script| script.is_some()) {
             return Err(Problems::one(FLAG, "the default policy has no commands: specify a schedule"));
         }
@@ -39,7 +54,7 @@ fn for_volume(args: &UpdateArgs) -> Result<SetBackupPolicyRequest, Problems> {
         Some(script) => vec!["/bin/sh".to_owned(), "-c".to_owned(), script.clone()],
         None => Vec::new(),
     });
-    let options = args.backup.parse::<BackupPolicy>().map_err(|error| Problems::one(FLAG, error))?;
+    let options = backup.parse::<BackupPolicy>().map_err(|error| Problems::one(FLAG, error))?;
     let policy = BackupPolicy { command, before, after, ..options };
     policy.validate().map_err(|error| Problems::one(FLAG, error))?;
     Ok(SetBackupPolicyRequest { volume, policy: Some(wire::BackupPolicy::from(&policy)) })
@@ -67,13 +82,15 @@ mod tests {
 
     fn policy(backup: &str, command: Option<&str>) -> Result<Option<wire::BackupPolicy>, Problems> {
         let args = UpdateArgs {
-            backup: backup.into(),
+            backup: Some(backup.into()),
             backup_command: command.map(str::to_owned),
             backup_before: None,
             backup_after: None,
+            replication: None,
+            detach: false,
             name: "db".into(),
         };
-        Ok(for_volume(&args)?.policy)
+        Ok(for_volume(backup, &args)?.policy)
     }
 
     #[test]

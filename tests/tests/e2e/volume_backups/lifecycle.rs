@@ -16,6 +16,7 @@ fn a_volume_is_backed_up_restored_and_moved() -> Result<()> {
         "busybox ln note hard; busybox ln -s note soft; busybox chown 101:102 . note; busybox chmod 750 .",
     )?;
     let metadata = app.sh(METADATA)?;
+    reject_replication(&app)?;
     let scheduled = add_a_policy(&app)?;
 
     app.write("second")?;
@@ -50,6 +51,19 @@ fn a_volume_is_backed_up_restored_and_moved() -> Result<()> {
     shoal(&cluster, "stack rm --volumes --snapshots --force app")?;
     ensure!(!repository.exists() && shoal(&cluster, "volume snapshot ls -q")?.is_empty());
     cluster.finish()
+}
+
+/// Checks that a cluster with one manager rejects each way to turn replication on, and changes nothing.
+fn reject_replication(app: &App<'_>) -> Result<()> {
+    const CAUSE: &str = "three managers";
+    let (cluster, pid) = (app.cluster, app.pid()?);
+    rejected(cluster, "volume update --replication on app_data", CAUSE)?;
+    rejected(cluster, "swarm update --volume-replication on", CAUSE)?;
+    let deployed = app.deploy("{x-replication: true}");
+    ensure!(deployed.as_ref().is_err_and(|error| format!("{error:#}").contains(CAUSE)), "{deployed:?}");
+    ensure!(!shoal(cluster, "volume ls --cluster")?.contains("REPLICATION"));
+    ensure!(app.pid()? == pid && app.sh("cat note")? == "first");
+    Ok(())
 }
 
 /// Returns the ID of the snapshot with which a new policy starts.

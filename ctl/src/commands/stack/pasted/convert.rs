@@ -3,7 +3,7 @@
 use super::Read;
 use crate::{
     error::{CliError, ComposeErrors},
-    stack::{backups, contents, external_volumes, implicit_volumes, stack_spec},
+    stack::{backups, contents, external_volumes, implicit_volumes, replication, stack_spec},
 };
 use compose::{
     At, Files, KeyPath, Node, Report, Source, SourceLocation,
@@ -75,6 +75,7 @@ pub(super) fn convert(pasted: &PastedStack) -> Result<(Read, ApplyStackRequest),
         contents,
         implicit_volumes,
         volume_backups: backups::policies(project, &stack, &report),
+        replication: replication::policies(project, &stack, &report),
         external_volumes: external_volumes(project, &stack),
         ..Default::default()
     };
