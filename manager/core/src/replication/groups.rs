@@ -1,7 +1,7 @@
 //! The creation, the next revision and the removal of a group.
 
 use super::{
-    conversion, is_used, removal, restored, roles, standby,
+    conversion, is_used, removal, restored, roles, standby, transaction,
     view::{Reports, View},
     wanted::{self, VolumeSet},
 };
@@ -10,6 +10,7 @@ use crate::{
         State, Transaction,
         derived::nodes::is_available,
         invariants::replication::{generation, is_given_up, is_restored},
+        records::replication::ReplicationChange,
     },
     volumes::rebinding::{put_group, revise_group},
 };
@@ -17,7 +18,7 @@ use proto::model::{Id, IdSource, NodeId, Timestamp};
 use replication_core::{
     group::{Conversion, Disposal, Group, Stage},
     messages::Location,
-    pair::{Pair, Phase},
+    pair::{Claim, Pair, Phase},
     size::{BYTES_MAX, INITIAL_BYTES},
 };
 use std::collections::BTreeMap;
@@ -82,6 +83,10 @@ fn step(view: View<'_>, sets: &[VolumeSet]) -> Option<Transaction> {
     } else if group.volumes.is_empty() {
         // The entries stay until the end, because a member without one would create its files again.
         group.former.keys().all(|&node| has_disposed(view, node)).then(|| removal(group))
+    } else if is_half_synced(view) {
+        let mut revised = revise_group(state, group, group.clone());
+        revised.changes.extend(transaction([ReplicationChange::ForgetSync(group.id)]).changes);
+        Some(revised)
     } else {
         revise(view, sets)
     }
@@ -97,6 +102,14 @@ fn is_lost(view: View<'_>) -> bool {
     !view.group.volumes.is_empty()
         && state.node(view.primary()).is_none()
         && (view.standby().is_none_or(|node| state.node(node).is_none()) || is_unneeded())
+}
+
+/// Returns whether a sync that was interrupted has made a standby unusable that a user could still adopt.
+fn is_half_synced(view: View<'_>) -> bool {
+    view.state.backups().replication.synced.contains_key(&view.group.id)
+        && view
+            .standby()
+            .is_some_and(|node| matches!(view.claim(node), Claim::Fenced(it) if it.uuids.is_none()))
 }
 
 fn dissolved_if_empty(mut group: Group, disposal: Disposal) -> Group {
@@ -166,7 +179,9 @@ fn refreshed(view: View<'_>) -> Group {
     next.degraded_since = if is_protected { None } else { group.degraded_since.or(Some(now)) };
     if let Some(files) = view.files() {
         next.is_formatted = true;
-        next.image_bytes = group.image_bytes.max(files.wanted_bytes).min(BYTES_MAX);
+        // It falls again if a volume that does not fit is withdrawn. DRBD would use all that the primary has reserved.
+        let reserved = view.report(view.primary()).map_or(0, |report| report.image_bytes);
+        next.image_bytes = files.wanted_bytes.max(reserved).max(group.device_bytes).min(BYTES_MAX);
     }
     let members =
         group.pair.members().filter(|it| *it == group.pair.primary || group.pair.phase != Phase::Alone);

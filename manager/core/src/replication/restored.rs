@@ -65,6 +65,13 @@ pub(super) fn take_over(state: &State, reports: &Reports, record: &Group) -> Opt
     }
     let (known, primary) = (replication.groups.get(&record.id), record.pair.primary.node);
     let other = record.pair.standby.map(|it| it.node).filter(|&node| !lacks(reports, node, record.id));
+    // Any node could invent a group, to claim or block another node's volumes.
+    let confirms = |node| {
+        state.node(node).is_none() || reports.get(&node).is_some_and(|it| it.groups.contains_key(&record.id))
+    };
+    if known.is_none() && !other.into_iter().chain([primary]).all(confirms) {
+        return None;
+    }
     let mut taken = put_group(state, known, record.clone());
     for (name, _) in record.volumes.iter().filter(|(_, stage)| !matches!(stage, Stage::Entering(_))) {
         let earlier = known.filter(|it| it.volumes.contains_key(name)).map(|it| it.pair.primary.node);

@@ -25,6 +25,10 @@ use replication_core::{
     group::Group,
     pair::{Claim, Pair, Phase},
 };
+use std::time::Duration;
+
+/// How long a primary's node may be down while the copies are connected, so that a crashed daemon can restart.
+const DOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// Returns whether the tasks should stop, or stay stopped, for a switchover.
 pub(super) fn wants_switch(view: View<'_>) -> bool {
@@ -45,7 +49,9 @@ pub(super) fn wants_switch(view: View<'_>) -> bool {
     group.is_switching
         || view.is_mirrored()
             && !view.names().any(|name| has_job(state, name, primary))
-            && !operations(view).any(|it| it.kind.switches())
+            && !operations(view).any(|it| {
+                it.kind.switches() || matches!(it.phase, backups::Phase::Running | backups::Phase::Stopping)
+            })
             && check_fit(state, &Vec::from_iter(view.names()), primary, standby, view.now).is_ok()
 }
 
@@ -78,7 +84,14 @@ fn intent(view: View<'_>, standby: NodeId, needs_alone: bool) -> Intent {
         let may_join = has_space && view.is_serving() && !needs_alone && !view.is_converting();
         return if may_join { Intent::Mirror } else { Intent::Separate };
     }
+    if matches!(group.pair.phase, Phase::Handover(_)) {
+        // The primary has stopped anyway, and canceling costs a full sync.
+        return if can_take_over(view, standby) { Intent::Switch } else { Intent::Mirror };
+    }
     let is_down = !is_ready(state, primary);
+    if is_down && group.degraded_since.is_none_or(|since| view.now.since(since) < DOWN_GRACE) {
+        return Intent::Mirror;
+    }
     if !is_down && !group.is_switching {
         return if needs_alone { Intent::Separate } else { Intent::Mirror };
     }

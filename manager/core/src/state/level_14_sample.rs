@@ -180,6 +180,7 @@ fn add_replication(harness: &mut TestHarness) {
         };
         changes.push(ReplicationChange::PutGroup { group: Box::new(group), expected: None });
     }
+    changes.push(ReplicationChange::ForgetSync(Id::from_bits(14_000_020)));
     changes.push(ReplicationChange::RemoveGroup { id: Id::from_bits(14_000_020), expected: (0, 1) });
     harness.change(Change::ChangeBackups(changes.into_iter().map(BackupChange::Replication).collect()));
 }

@@ -28,6 +28,7 @@ impl State {
                 }
                 put_group(self.replication_mut(), group);
             }
+            ReplicationChange::ForgetSync(id) => _ = self.replication_mut().synced.remove(id),
             ReplicationChange::RemoveGroup { id, expected } => {
                 self.check_revision(*id, Some(*expected))?;
                 self.replication_mut().groups.remove(id);

@@ -57,8 +57,16 @@ pub enum VolumeError {
         node: String,
     },
     /// The standby of a replicated volume has no complete copy.
-    #[error("{} never completed a sync to node {node}: recover its primary, or use `shoal volume restore --node NODE`", describe(.name))]
+    #[error("{} is incomplete on node {node}: recover its primary, or use `shoal volume restore --node NODE`", describe(.name))]
     NeverSynced {
+        /// The volume or host path.
+        name: String,
+        /// The standby's hostname.
+        node: String,
+    },
+    /// The standby has another volume with the name of one that would be adopted too.
+    #[error("node {node} has its own {}, which the replicated copy would replace: export and remove it there, and retry", describe(.name))]
+    Occupied {
         /// The volume or host path.
         name: String,
         /// The standby's hostname.
@@ -196,8 +204,10 @@ fn adopt_member(state: &State, group: &Group, name: &str, pair: Pair) -> Result<
     next.volumes.retain(|name, stage| {
         !matches!(stage, Stage::Entering(_))
             && (!is_known || state.backups().replication.has_synced(group.id, name))
-            && !has_own_copy(state, group, name, node)
     });
+    if let Some(other) = next.volumes.keys().find(|name| has_own_copy(state, group, name, node)) {
+        return Err(VolumeError::Occupied { name: other.clone(), node: nodes::hostname(state, node) });
+    }
     if !next.volumes.contains_key(name) {
         return Err(VolumeError::NeverSynced { name: name.to_owned(), node: nodes::hostname(state, node) });
     }

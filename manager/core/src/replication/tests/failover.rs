@@ -138,3 +138,37 @@ fn a_task_that_its_node_kills_returns_despite_its_restart_policy() {
     cluster.wait(MINUTE);
     cluster.assert_in_sync(1, 2);
 }
+
+#[test]
+fn a_standby_whose_sync_was_interrupted_cannot_be_adopted() {
+    let mut cluster = Cluster::replicated(db());
+    cluster.harness.offline.insert(id(1));
+    cluster.harness.run_for(MINUTE);
+    let report = cluster.reports.get_mut(&id(2)).unwrap().groups.values_mut().next().unwrap();
+    let Claim::Fenced(fenced) = FENCED else { unreachable!() };
+    report.status.claim = Claim::Fenced(Fenced { is_up_to_date: false, uuids: None, ..fenced });
+    while cluster.step() {}
+    assert!(matches!(cluster.adopt(2), Err(VolumeError::NeverSynced { .. })));
+}
+
+#[test]
+fn a_daemon_may_restart_before_its_connected_copy_is_replaced() {
+    let mut cluster = Cluster::replicated(db());
+    cluster.harness.offline.insert(id(1));
+    let phases = [(); 2].map(|()| {
+        cluster.harness.run_for(MINUTE);
+        while cluster.step() {}
+        cluster.group().unwrap().pair.phase
+    });
+    assert!(matches!(phases, [Phase::InSync(_), Phase::Handover(_)]), "{phases:?}");
+}
+
+#[test]
+fn one_node_cannot_invent_a_group_after_a_restore() {
+    let mut other = Cluster::replicated(db());
+    other.lose(1);
+    let mut cluster = Cluster::with(db());
+    cluster.reports = [(id(2), other.reports[&id(2)].clone())].into();
+    cluster.restore(cluster.harness.state.clone());
+    assert_eq!(cluster.group(), None);
+}

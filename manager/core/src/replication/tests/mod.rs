@@ -16,14 +16,18 @@ use proto::{
 use replication_core::{
     group::{Conversion, Stage},
     messages::{FilesReport, GroupReport, Location, VolumeReport},
-    pair::{AttachId, Claim, Fenced, Phase, Status},
+    pair::{AttachId, Claim, Fenced, Phase, Status, Uuids},
 };
 use std::time::Duration;
 
 const DATA: &str = "shop_data";
 const MINUTE: Duration = Duration::from_secs(60);
-const FENCED: Claim =
-    Claim::Fenced(Fenced { attach: AttachId(1), is_up_to_date: true, uuids: None, has_waited: true });
+const FENCED: Claim = Claim::Fenced(Fenced {
+    attach: AttachId(1),
+    is_up_to_date: true,
+    uuids: Some(Uuids { current: 2, bitmap: 0 }),
+    has_waited: true,
+});
 
 struct Cluster {
     harness: TestHarness,

@@ -47,6 +47,8 @@ pub enum ReplicationChange {
         /// The revision that the stored one must have; `None` if there must be none.
         expected: Option<(u64, u64)>,
     },
+    /// Records that a group's standby is inconsistent.
+    ForgetSync(GroupId),
     /// Removes a group.
     RemoveGroup {
         /// Its ID.
