@@ -18,8 +18,8 @@ use crate::{
 use futures::StreamExt;
 use proto::wire::{
     AgentMessage, AttachContainerRequest, AttachContainerResponse, DetachContainersRequest,
-    DetachContainersResponse, ManagerMessage, PublishLogsRequest, PublishLogsResponse, ServedOutput,
-    agent_message, dispatcher_server,
+    DetachContainersResponse, ManagerMessage, PublishLogsRequest, PublishLogsResponse, Registered,
+    ServedOutput, agent_message, dispatcher_server, manager_message::Kind,
 };
 use std::{
     future::ready,
@@ -99,12 +99,15 @@ impl dispatcher_server::Dispatcher for DispatcherService {
 
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
         let (messages, outbound) = mpsc::channel(OUTBOUND_WAITING);
+        // Queued before the hub knows the session, so that no query can precede it.
+        let heartbeat_period_ms = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
+        let registered = Kind::Registered(Registered { heartbeat_period_ms, generation });
+        messages.try_send(Ok(ManagerMessage { kind: Some(registered) })).expect("the queue is new");
         let seat = self.hub.open(node, via, number, messages.clone(), self.clock.now());
         if serves_containers {
             self.containers.serves(node, number);
         }
-        let session =
-            Session { service: self.clone(), node, number, term, period, generation, seat, messages };
+        let session = Session { service: self.clone(), node, number, term, period, seat, messages };
         let span = info_span!("session", %node, number);
         tokio::spawn(session.run(inbound).instrument(span));
         Ok(Response::new(ReceiverStream::new(outbound)))

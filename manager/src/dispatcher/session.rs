@@ -18,8 +18,8 @@ use proto::{
         cluster::INGRESS_LEVEL,
     },
     wire::{
-        self, AgentMessage, Heartbeat, ManagerMessage, ManagerPeer, Registered, StatusAck, StatusReport,
-        agent_message, manager_message::Kind,
+        self, AgentMessage, Heartbeat, ManagerMessage, ManagerPeer, StatusAck, StatusReport, agent_message,
+        manager_message::Kind,
     },
 };
 use std::{convert::Infallible, sync::Arc, time::Duration};
@@ -36,8 +36,6 @@ pub(super) struct Session {
     pub term: u64,
     /// How often the agent is told to be heard.
     pub period: Duration,
-    /// How often the cluster was founded anew.
-    pub generation: u64,
     pub seat: Seat,
     pub messages: Outbound,
 }
@@ -96,8 +94,6 @@ impl Session {
     }
 
     async fn converse(&self, mut inbound: Streaming<AgentMessage>) -> Result<Infallible, End> {
-        let heartbeat_period_ms = u64::try_from(self.period.as_millis()).unwrap_or(u64::MAX);
-        self.say(Kind::Registered(Registered { heartbeat_period_ms, generation: self.generation })).await?;
         let mut sent = Sent::default();
         loop {
             let again = self.send_assignments(&mut sent).await?;
