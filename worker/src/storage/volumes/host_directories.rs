@@ -43,7 +43,8 @@ impl MovedPath {
     /// Creates the missing directories of the subpath, up to the first file or symlink.
     pub(crate) fn create_subpath(&self) -> io::Result<()> {
         let flags = OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-        let mut directory = open(&self.data, flags, Mode::empty())?;
+        // The data of a replicated path is a link.
+        let mut directory = open(&self.data, flags - OFlag::O_NOFOLLOW, Mode::empty())?;
         for name in self.subpath.iter().flat_map(|subpath| Path::new(subpath).iter()) {
             match mkdirat(&directory, name, Mode::from_bits_truncate(0o755)) {
                 Ok(()) | Err(Errno::EEXIST) => {}
