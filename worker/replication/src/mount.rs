@@ -156,8 +156,11 @@ fn users(resource: Resource, point: &Path) -> io::Result<BTreeSet<Pid>> {
 fn has_open(process: &Path, point: &Path) -> bool {
     let descriptors =
         fs::read_dir(process.join("fd")).into_iter().flatten().flatten().map(|entry| entry.path());
-    let is_own =
-        || fs::read(process.join("comm")).is_ok_and(|name| matches!(&name[..], b"shoal\n" | b"dockerd\n"));
+    let is_own = || {
+        let arguments = fs::read_to_string(process.join("cmdline")).unwrap_or_default();
+        let program = Path::new(arguments.split('\0').next().unwrap_or_default());
+        program.ends_with("shoal") || program.ends_with("dockerd")
+    };
     descriptors
         .chain([process.join("cwd")])
         .any(|link| fs::read_link(link).is_ok_and(|it| it.starts_with(point)))

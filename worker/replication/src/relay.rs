@@ -21,7 +21,7 @@ use tokio::{
     net::{TcpListener, TcpStream},
     runtime::Handle,
     sync::mpsc,
-    task::JoinHandle,
+    task::{JoinHandle, JoinSet},
     time::{Instant, sleep, timeout},
 };
 use tracing::debug;
@@ -201,7 +201,8 @@ async fn forward(route: &Route, streams: mpsc::Receiver<Stream>) -> io::Result<(
         local.set_nodelay(true)?;
         copy_bidirectional_with_sizes(&mut local, &mut remote, BUFFER_BYTES, BUFFER_BYTES).await
     };
-    let ended = FuturesUnordered::from_iter(pairs?.into_iter().map(splice)).next().await;
+    // In one task, a stream of data would delay the pings.
+    let ended = JoinSet::from_iter(pairs?.into_iter().map(splice)).join_next().await;
     debug!(group = %route.resource.group, ?ended, "relay ended");
     Ok(())
 }

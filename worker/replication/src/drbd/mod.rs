@@ -21,15 +21,17 @@ pub(crate) const MAJOR: u32 = 147;
 pub(crate) const MINORS: Range<u32> = 7000..8000;
 
 const RESIZE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A sync sends no zeros, and runs at a fixed rate.
-const DISK_OPTIONS: &str = "--on-io-error=detach --rs-discard-granularity=1048576 --discard-zeroes-if-aligned=yes \
+/// A sync runs at a fixed rate, and skips zeros in whole units of the discard granularity. A link that carries less than one unit
+/// in 100 ms gets only smaller requests.
+const DISK_OPTIONS: &str = "--on-io-error=detach --rs-discard-granularity=65536 --discard-zeroes-if-aligned=yes \
     --c-plan-ahead=0 --resync-rate=200M --c-min-rate=0";
 /// Freezes a primary that loses its peer.
 const FENCING: &str = "--fencing=resource-and-stonith";
-/// A silent peer is lost after 4 s, and one that completes no write after 6 s. Timeouts are in tenths of a second. The default
-/// `max-buffers` limits a sync to 37 MB/s.
-const NET_OPTIONS: &str = "--protocol=C --ping-int=2 --ping-timeout=20 --timeout=20 --ko-count=3 --connect-int=1 \
-    --socket-check-timeout=2 --max-buffers=8000 --verify-alg=sha256";
+/// A silent peer is lost after 4 s, and one that completes no write after 14 s. Timeouts are in tenths of a second. The default
+/// `max-buffers` limits a sync to 37 MB/s. Half of it, in pages, must be a multiple of the discard granularity: unaligned
+/// requests transfer zeros.
+const NET_OPTIONS: &str = "--protocol=C --ping-int=2 --ping-timeout=20 --timeout=20 --ko-count=7 --connect-int=1 \
+    --socket-check-timeout=2 --max-buffers=8192 --verify-alg=sha256";
 /// Closes the loopback ports to other users. The kernel's own sockets have no owner, and match no UID.
 const FIREWALL: &str = "add table ip shoal-replication; flush table ip shoal-replication; \
     add chain ip shoal-replication output { type filter hook output priority 0; }; \
