@@ -38,7 +38,7 @@ def eventually(check, *args, timeout=TIMEOUT):
         except AssertionError:
             if time.monotonic() > deadline:
                 raise
-        time.sleep(0.5)
+        time.sleep(1)
 
 
 def concurrently(*functions):

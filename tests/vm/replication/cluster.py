@@ -1,0 +1,180 @@
+"""A cluster of three servers, two of which are guests that run containers.
+
+An unoptimized manager cannot keep Raft's deadlines under emulation. So each server's manager is a drained
+node on the host, which loses power together with its guest.
+"""
+
+import json
+import os
+import shlex
+import subprocess
+
+from guest import DATA, LAUNCHER, NETWORKS, Guest, concurrently, eventually, run
+
+DAEMON = "daemon --disk-pressure-threshold 100 --log-level info,openraft=error"
+MORTAL = ["setpriv", "--pdeathsig", "KILL"]
+GROUPS = f"{DATA}/volumes/.replicated"
+# Seconds. Unpacking an image or converting a volume takes minutes under emulation.
+COMMAND_TIMEOUT = 1200
+
+
+class Manager:
+    """A daemon in its own network namespace on the LAN."""
+
+    def __init__(self, number, cluster):
+        self.name, self.address = f"manager{number}", f"{NETWORKS['lan']}.{100 + number}"
+        self.directory = cluster.scratch / self.name
+        self._cluster, self._daemon = cluster, None
+        for arguments in (
+            f"netns add {self.name}",
+            f"link add {self.name} up type veth peer name eth0 netns {self.name}",
+            f"-n {self.name} address add {self.address}/24 dev eth0",
+            f"-n {self.name} link set eth0 up",
+            f"-n {self.name} link set lo up",
+        ):
+            run("ip", *arguments.split())
+
+    def is_on(self):
+        return self._daemon is not None
+
+    def power_on(self):
+        run("ip", "link", "set", self.name, "master", "lan")
+        options = f"--hostname {self.name} --data-dir {self.directory}/data --run-dir {self.directory}/run"
+        command = ["nsenter", f"--net=/run/netns/{self.name}", *MORTAL, self._cluster.binary]
+        with self._cluster.log(self.name) as log:
+            command += f"{DAEMON} {options}".split()
+            self._daemon = subprocess.Popen(command, env=self._cluster.environment, stdout=log, stderr=log)
+        eventually(self.shoal, "version")
+
+    def cut_power(self):
+        """Its peers get no TCP reset."""
+        if self._daemon:
+            run("ip", "link", "set", self.name, "nomaster")
+            self._daemon.kill()
+            self._daemon.wait()
+            self._daemon = None
+
+    def shoal(self, arguments, cwd=None, status=0, **environment):
+        """Returns the output of a command on its socket."""
+        done = subprocess.run(
+            [self._cluster.binary, "-H", f"unix://{self.directory}/run/shoal.sock", *shlex.split(arguments)],
+            cwd=cwd,
+            env={**self._cluster.environment, **environment},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=COMMAND_TIMEOUT,
+            check=False,
+        )
+        assert done.returncode == status, (
+            f"shoal {arguments}: exit {done.returncode}\n{done.stdout}{done.stderr}"
+        )
+        return done.stdout.strip()
+
+
+class Cluster:
+    def __init__(self, work, scratch, binary):
+        """`work` is make-image's directory, which also has the image archives and receives the logs."""
+        self.work, self.scratch, self.binary = work, scratch, binary
+        extra = scratch / "extra"
+        extra.mkdir()
+        run("strip", "-o", extra / "shoal", binary)
+        self.guests = [Guest(number, work, scratch, 2048, extra, "12G") for number in (1, 2)]
+        self.environment = {"PATH": os.environ["PATH"], "HOME": str(scratch)}
+        assert os.readlink("/proc/self/ns/mnt") != os.readlink(f"/proc/{os.getppid()}/ns/mnt"), (
+            "use `unshare --mount`"
+        )
+        run("mount", "-t", "tmpfs", "run", "/run")
+        self.managers = [Manager(number, self) for number in range(3)]
+        # The server without a guest.
+        self.witness = self.managers[0]
+
+    def create(self):
+        """The first guest's manager is the leader."""
+        for log in self.work.glob("*.shoal.log"):
+            log.unlink()
+        self.witness.power_on()
+        self.power_on(*self.guests)
+        leader = self.managers[1]
+        leader.shoal(f"swarm init --advertise-addr {leader.address} --availability drain")
+        leader.shoal("swarm update --dispatcher-heartbeat 3s")
+
+        def join(node, role):
+            token = leader.shoal(f"swarm join-token -q {role}")
+            return f"swarm join --advertise-addr {node.address} --token {token} {leader.address}"
+
+        for manager in (self.witness, self.managers[2]):
+            manager.shoal(f"{join(manager, 'manager')} --availability drain")
+        concurrently(*(lambda it=it: it.sh(f"shoal {join(it, 'worker')}") for it in self.guests))
+        self.wait_for_nodes()
+
+    def destroy(self):
+        self.cut_power(*self.guests)
+        self.witness.cut_power()
+        for point in reversed(run("findmnt", "--raw", "--noheadings", "--output", "TARGET").split()):
+            if point.startswith(f"{self.scratch}/"):
+                run("umount", "--lazy", point)
+
+    def shoal(self, arguments, **options):
+        return next(manager for manager in self.managers if manager.is_on()).shoal(arguments, **options)
+
+    def load_images(self, *names):
+        for name in names:
+            self.shoal(f"image load -q -i {self.work}/{name}.tar")
+
+    def remove_stack(self, name):
+        """Also checks that its devices are gone."""
+        self.shoal(f"stack rm --volumes --force {name}")
+        for path, row in self.volumes().items():
+            if path.startswith("/"):
+                self.shoal(f"volume rm --node {row['Node']} {path}")
+        for guest in self.guests:
+            guest.wait(f'test -z "$(ls {GROUPS})" && ! grep cs: /proc/drbd')
+
+    def cut_power(self, *guests):
+        for guest in guests:
+            guest.cut_power()
+            self.managers[guest.number].cut_power()
+
+    def power_on(self, *guests):
+        for guest in guests:
+            self.managers[guest.number].power_on()
+        concurrently(*(guest.power_on for guest in guests))
+        concurrently(*(lambda guest=guest: self.start_daemon(guest) for guest in guests))
+
+    def start_daemon(self, guest, program="shoal"):
+        """Its log goes to the host, where it survives a power cut."""
+        script = f"echo $$ >/run/daemon.pid; exec {program} {DAEMON} </dev/null"
+        with guest.spawn(script) as output, self.log(guest.name) as log:
+            output.settimeout(None)
+            LAUNCHER.submit(subprocess.Popen, [*MORTAL, "cat"], stdin=output, stdout=log).result()
+        guest.wait("test -S /run/shoal/shoal.sock")
+
+    def stop_daemon(self, guest, signal="TERM"):
+        guest.sh(f"kill -{signal} $(</run/daemon.pid)")
+        guest.wait("! kill -0 $(</run/daemon.pid)")
+
+    def wait_for_nodes(self):
+        def check():
+            nodes = self.shoal("node ls --format '{{.Status}} {{.ManagerStatus}}'").split()
+            assert sorted(nodes) == ["Leader", "Reachable", "Reachable", *["Ready"] * 5], nodes
+
+        eventually(check)
+
+    def volumes(self):
+        """Returns the rows of the replicated volumes, by name."""
+        rows = map(json.loads, self.shoal("volume ls --cluster --format json").splitlines())
+        return {row["Name"]: row for row in rows if row.get("Replication")}
+
+    def wait_for_state(self, volume, state="in sync"):
+        """Returns the primary, and the other guest."""
+
+        def check():
+            row = self.volumes().get(volume, {})
+            assert row.get("Replication") == state, row
+            return sorted(self.guests, key=lambda guest: guest.name != row["Node"])
+
+        return eventually(check)
+
+    def log(self, name):
+        return (self.work / f"{name}.shoal.log").open("a")

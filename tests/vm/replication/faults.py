@@ -1,0 +1,276 @@
+"""Scenarios: SQLite on a replicated volume, under faults and maintenance. Each starts and ends in sync."""
+
+import socket
+import time
+
+from cluster import GROUPS
+from guest import DATA, eventually
+from load import Load
+
+VOLUME = "ledger_data"
+COMPOSE = """
+services:
+  db:
+    image: example-sqlite:1
+    user: root
+    restart: unless-stopped
+    entrypoint: [busybox, nc, -ll, -p, "7000", -e, sqlite3, -bail, -cmd, .timeout 9000, /data/db]
+    ports: ["7000:7000"]
+    volumes: ["data:/data", "./files:/files"]
+volumes:
+  data: {x-replication: true}
+"""
+
+
+def query(guest, statements):
+    """Returns the first line of the output."""
+    with socket.create_connection((guest.address, 7000), 1) as connection:
+        connection.settimeout(5)
+        connection.sendall(f"create table if not exists rows (id); {statements};\n".encode())
+        line = connection.makefile().readline()
+    assert line.endswith("\n"), "no response"
+    return line.strip()
+
+
+def write(guest, row):
+    assert query(guest, f"insert into rows values ({row}); select 1") == "1"
+
+
+class Database:
+    def __init__(self, cluster):
+        self.cluster, self.shoal = cluster, cluster.shoal
+        project = cluster.scratch / "ledger"
+        project.mkdir(exist_ok=True)
+        (project / "compose.yaml").write_text(COMPOSE)
+        cluster.load_images("sqlite")
+        self.load = Load(cluster.guests, write)
+        self.shoal("stack deploy ledger", cwd=project)
+        eventually(self.run, "echo kept >/files/note; busybox sync")
+        self.check()
+
+    def check(self):
+        """Waits until the cluster has healed, and checks that nothing was lost."""
+        self.cluster.wait_for_nodes()
+        self.load.wait_for_writes()
+        self.primary, self.standby = self.cluster.wait_for_state(VOLUME)
+        self.check_rows()
+
+    def check_rows(self):
+        acknowledged = set(self.load.acknowledged)
+        select = "sqlite3 -cmd '.timeout 60000' /data/db 'pragma integrity_check; select id from rows'"
+        note, integrity, *rows = eventually(self.run, f"busybox cat /files/note; {select}").split()
+        assert (note, integrity, acknowledged - set(map(int, rows))) == ("kept", "ok", set())
+
+    def check_problem(self, text):
+        assert text in self.shoal("status", status=1)
+
+    def run(self, script):
+        return self.shoal(f'exec ledger_db busybox sh -c "{script}"')
+
+    def task(self):
+        return self.shoal("service ps -q --filter desired-state=running ledger_db")
+
+    def wait_for_failover(self):
+        self.standby.wait("grep ro:Primary/ /proc/drbd")
+        self.load.wait_for_writes()
+
+
+def the_primary_loses_power(db):
+    db.cluster.cut_power(db.primary)
+    db.wait_for_failover()
+    db.cluster.power_on(db.primary)
+
+
+def the_standby_loses_power(db):
+    db.cluster.cut_power(db.standby)
+    db.load.wait_for_writes()
+    db.cluster.wait_for_state(VOLUME, "degraded")
+    db.cluster.power_on(db.standby)
+
+
+def a_drain_switches_over(db):
+    db.shoal(f"node drain {db.primary.name}")
+    db.wait_for_failover()
+    db.shoal(f"node update --availability active {db.primary.name}")
+
+
+def an_upgrade_of_the_daemon_restarts_no_task(db):
+    task = db.task()
+    db.primary.sh("cp /extra/shoal /run/upgraded")
+    db.cluster.stop_daemon(db.primary)
+    db.load.wait_for_writes()
+    db.cluster.start_daemon(db.primary, "/run/upgraded")
+    db.primary.wait("readlink /proc/$(pgrep -f '^shoal replicator run')/exe | grep upgraded")
+    db.check()
+    assert db.task() == task
+
+
+def the_primary_cannot_send(db):
+    db.primary.link_down(inbound=False)
+    db.wait_for_failover()
+    db.primary.wait("grep ro:Secondary/ /proc/drbd")
+    db.primary.link_up()
+
+
+def the_daemon_dies_beside_its_task(db):
+    db.cluster.stop_daemon(db.primary, "KILL")
+    db.wait_for_failover()
+    db.primary.wait("grep ro:Secondary/ /proc/drbd")
+    db.cluster.start_daemon(db.primary)
+
+
+def writes_continue_without_quorum(db):
+    for manager in db.cluster.managers[1:]:
+        manager.cut_power()
+    db.load.wait_for_writes(30)
+    for manager in db.cluster.managers[1:]:
+        manager.power_on()
+
+
+def the_primary_shuts_down_while_it_is_frozen(db):
+    db.cluster.stop_daemon(db.primary)
+    db.primary.link_down()
+    db.primary.wait("grep ' s[-a-z]\\{5\\}$' /proc/drbd")
+    db.primary.sh("shoal daemon --stop-containers; ! grep cs: /proc/drbd")
+    db.cluster.cut_power(db.primary)
+    db.primary.link_up()
+    db.wait_for_failover()
+    db.cluster.power_on(db.primary)
+
+
+def all_nodes_lose_power_and_the_standby_boots_first(db):
+    db.cluster.witness.cut_power()
+    db.cluster.cut_power(db.standby, db.primary)
+    db.cluster.power_on(db.standby)
+    db.cluster.witness.power_on()
+    db.cluster.wait_for_state(VOLUME, "unavailable")
+    db.standby.wait("grep 'ro:Secondary/Unknown ds:Consistent' /proc/drbd")
+    db.cluster.power_on(db.primary)
+
+
+def the_primarys_disk_fails(db):
+    db.primary.disk.failing = True
+    db.wait_for_failover()
+    repair_disk(db, db.primary)
+
+
+def the_standbys_disk_fails(db):
+    db.standby.disk.failing = True
+    db.cluster.wait_for_state(VOLUME, "degraded")
+    db.load.wait_for_writes()
+    repair_disk(db, db.standby)
+
+
+def repair_disk(db, guest):
+    """The guest's ext4 has become read-only, which takes a reboot."""
+    db.cluster.cut_power(guest)
+    guest.disk.failing = False
+    db.cluster.power_on(guest)
+
+
+def the_volume_grows_once_the_standby_has_space(db):
+    db.standby.sh(f"fallocate -l $(($(df -m --output=avail {DATA} | tail -1) - 1200))M {DATA}/filler")
+    big = f"{DATA}/volumes/{VOLUME}/_data/big"
+    db.primary.sh(f"fallocate -l 600M {big}")
+    eventually(db.check_problem, "too full")
+    db.load.wait_for_writes()
+    db.standby.sh(f"rm {DATA}/filler")
+    db.primary.wait(f"test $(df -m --output=size {big} | tail -1) -gt 1800")
+    db.primary.sh(f"rm {big}")
+
+
+def one_reachable_node_is_enough(db):
+    rule = f"ip saddr {db.primary.address} tcp dport 2377 tcp flags syn drop"
+    db.standby.sh(
+        f"nft 'table ip nat_test {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}'"
+    )
+    db.primary.sh("kill -KILL $(pgrep -f '^shoal replicator run')")
+    db.load.wait_for_writes()
+    db.primary.wait("grep 'cs:Connected.*UpToDate/UpToDate' /proc/drbd")
+    db.standby.sh("nft delete table ip nat_test")
+
+
+def a_snapshot_is_restored(db):
+    acknowledged = set(db.load.acknowledged)
+    db.shoal(f"volume snapshot create --mode stop {VOLUME}")
+    eventually(db.run, "echo >/data/later")
+    db.shoal(f"volume restore {VOLUME}")
+    for row in set(db.load.acknowledged) - acknowledged:
+        del db.load.acknowledged[row]
+    eventually(db.run, "test ! -e /data/later")
+
+
+def a_copy_is_adopted_after_both_lose_power(db):
+    db.cluster.cut_power(db.standby, db.primary)
+    # The standby may lack the last writes, which is why this takes a command.
+    for row in list(db.load.acknowledged)[-3:]:
+        del db.load.acknowledged[row]
+    db.cluster.power_on(db.standby)
+    db.cluster.wait_for_state(VOLUME, "unavailable")
+    eventually(db.shoal, f"volume adopt --node {db.standby.name} {VOLUME}")
+    db.wait_for_failover()
+    db.cluster.power_on(db.primary)
+    image = db.primary.wait(f"ls {GROUPS}/*.diverged-*/image")
+    db.primary.sh(f"mount -o loop {image} /mnt; test -s /mnt/{VOLUME}/_data/db; umount /mnt")
+    db.primary.sh(f"rm -r {GROUPS}/*.diverged-*")
+
+
+def a_new_cluster_is_forced(db):
+    lost = db.cluster.managers[1:]
+    for manager in lost:
+        manager.cut_power()
+    eventually(db.shoal, "swarm init --force-new-cluster")
+    db.cluster.wait_for_state(VOLUME)
+    for manager in lost:
+        manager.power_on()
+        eventually(db.shoal, f"node promote {manager.name}")
+
+
+def it_is_turned_off_and_on_with_a_power_cut(db):
+    db.shoal(f"volume update --replication off {VOLUME}")
+    for guest in db.cluster.guests:
+        guest.wait(f'test -z "$(ls {GROUPS})" && ! grep cs: /proc/drbd')
+    db.check_rows()
+    db.shoal(f"volume update --detach --replication on {VOLUME}")
+    db.primary.wait("grep /dev/drbd /proc/mounts")
+    db.cluster.cut_power(db.primary)
+    db.cluster.power_on(db.primary)
+
+
+SHORT = [the_primary_loses_power]
+ALL = [
+    *SHORT,
+    the_standby_loses_power,
+    a_drain_switches_over,
+    an_upgrade_of_the_daemon_restarts_no_task,
+    the_primary_cannot_send,
+    the_daemon_dies_beside_its_task,
+    writes_continue_without_quorum,
+    the_primary_shuts_down_while_it_is_frozen,
+    all_nodes_lose_power_and_the_standby_boots_first,
+    the_primarys_disk_fails,
+    the_standbys_disk_fails,
+    one_reachable_node_is_enough,
+    a_snapshot_is_restored,
+    a_copy_is_adopted_after_both_lose_power,
+    it_is_turned_off_and_on_with_a_power_cut,
+    a_new_cluster_is_forced,
+    the_volume_grows_once_the_standby_has_space,
+]
+
+
+def run_scenario(db, scenario):
+    start = time.monotonic()
+    print(scenario.__name__, end=" ... ", flush=True)
+    scenario(db)
+    db.check()
+    took, pause = time.monotonic() - start, db.load.longest_pause(start)
+    print(f"ok, {took:.0f} s; longest pause {pause:.1f} s; {len(db.load.acknowledged)} rows")
+
+
+def run(cluster, scenarios):
+    db = Database(cluster)
+    for scenario in scenarios:
+        run_scenario(db, scenario)
+    db.load.stop()
+    cluster.remove_stack("ledger")
