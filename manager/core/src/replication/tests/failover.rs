@@ -96,7 +96,7 @@ fn a_volume_that_was_given_up_is_not_promoted_and_its_primary_can_return() {
     cluster.harness.offline.clear();
     cluster.harness.pass();
     for report in cluster.reports.entry(id(1)).or_default().groups.values_mut() {
-        report.status.claim = Claim::Restarted(Default::default());
+        report.status.claim = Claim::Restarted(Uuids { current: 2, bitmap: 0 });
     }
     cluster.step();
     assert_eq!((cluster.members(), cluster.group().unwrap().pair.phase), (vec![1, 2], Phase::Alone));
