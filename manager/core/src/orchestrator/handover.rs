@@ -3,6 +3,7 @@
 //! A replacement that was made with the wish `ready` is started once
 //!
 //! - its delay is over,
+//! - no new volume of it is about to be converted for replication,
 //! - its dependencies are up, if it is a restart (`start_order`), and
 //! - every task before it in the slot has ended, or can't be waited for: its node is gone or down, or
 //!   it has not ended [`OLD_TASK_WAIT`] after its grace period. Where both write to the same volume of a node, that node lets
@@ -21,6 +22,7 @@ use crate::{
         failover::is_substitute,
         slots::{self, SlotTasks},
     },
+    replication::start_delayed_until,
     scope::Scope,
     state::{
         Change, State,
@@ -68,7 +70,9 @@ fn start_ready(
     for task in slot.live().filter(is_held_back) {
         let predecessors = slot.tasks.iter().filter(|other| other.id != task.id);
         let waits_until = predecessors.filter_map(|other| blocks_until(state, task, other)).max();
-        let mut at = waits_until.max(restart::starts_at(service, task, moment));
+        let mut at = waits_until
+            .max(restart::starts_at(service, task, moment))
+            .max(start_delayed_until(state, task, moment));
         if at <= Some(moment.now)
             && let Some(deadline) = start_order::deadline(task, moment)
         {

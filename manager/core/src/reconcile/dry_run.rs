@@ -7,7 +7,7 @@
 use crate::{
     queries::contacts::{Contact, Liveness},
     reconcile,
-    state::{Change, State, Transaction},
+    state::{Change, State, Transaction, invariants::replication::may_convert_first},
 };
 use proto::model::{
     DesiredState, IdSource, Name, NodeId, NodeState, ServiceId, SlotKey, Stack, StackCondition, Task, TaskId,
@@ -183,6 +183,8 @@ fn reports(state: &State, jobs: &BTreeSet<&Name>, now: Timestamp) -> Transaction
         }
         let next = match task.desired_on_node() {
             DesiredState::Shutdown | DesiredState::Remove => TaskState::Shutdown,
+            // No conversion runs here.
+            DesiredState::Ready if may_convert_first(state, task) => TaskState::Running,
             DesiredState::Ready => TaskState::Ready,
             DesiredState::Running if observed == TaskState::Running && jobs.contains(&task.spec.name) => {
                 TaskState::Complete

@@ -1,6 +1,7 @@
 //! Moves volumes to and from a group's device.
 
 use super::{
+    first_start::is_initializing,
     view::View,
     wanted::{VolumeSet, belongs, is_displaced},
 };
@@ -89,7 +90,8 @@ fn advance(view: View<'_>, stages: &mut Stages, is_copying: bool) {
     let (state, node) = (view.state, view.primary());
     let names = || view.names().filter(|name| view.group.volumes.get(*name) != Some(&Inside));
     let is_copied = |name| view.volume(name).is_some_and(|it| it.is_copied && it.error.is_none());
-    let next = if names().any(|name| is_busy(state, name, node)) || is_copying && !names().all(is_copied) {
+    let may_stop = |name| is_copied(name) && !is_initializing(state, name, node, view.now);
+    let next = if names().any(|name| is_busy(state, name, node)) || is_copying && !names().all(may_stop) {
         Copying
     } else if !is_copying && names().all(|name| tasks_using(state, name, node).is_empty()) {
         Switching

@@ -7,12 +7,14 @@
 //! | `view` | a group with the reports of its members |
 //! | `groups` | the creation, next revision and removal of a group |
 //! | `conversion` | moving volumes to and from the device |
+//! | `first_start` | converting a new volume before its first task starts |
 //! | `roles` | switchover and failover |
 //! | `standby` | choosing and replacing the standby |
 //! | `restored` | taking over the nodes' records after a restore of the cluster |
 //! | `listing` | the state and the problem of each volume |
 
 mod conversion;
+mod first_start;
 mod groups;
 mod listing;
 mod policy;
@@ -24,6 +26,7 @@ mod tests;
 mod view;
 mod wanted;
 
+pub(crate) use first_start::start_delayed_until;
 pub use groups::decide;
 pub use listing::list;
 pub use policy::{declare_policies, set_policy};

@@ -8,6 +8,7 @@ use super::{
         tasks::{holds_node, is_live, runs},
         volume_usage::{is_mounted, owner_of_new_copy, tasks_on_copy},
     },
+    invariants::replication::may_convert_first,
     records::volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord},
 };
 use proto::model::{
@@ -130,10 +131,12 @@ impl State {
         }
     }
 
-    /// Records the copies that a task mounts, and marks them as used if it has run.
+    /// Records the copies that a task mounts, and marks them as used if it has run or waits for their conversion.
     pub(super) fn record_copies(&mut self, task: &Task) {
         let node = task.node.and_then(|node| self.node(node)).filter(|_| self.records_volumes());
         let Some(node) = node.cloned() else { return };
+        let is_used = task.status.running_at.is_some()
+            || task.status.state == TaskState::Ready && may_convert_first(self, task);
         for (source, mount) in named_sources(&task.spec) {
             let claim = self.claims(&task.spec).find(|claim| claim.source == source && claim.binds);
             let name = mounted_name(source, &task.spec.name, task.slot);
@@ -159,7 +162,7 @@ impl State {
             } else if record.contents == Contents::Empty && !mount.read_only && !stays_unwritten {
                 (record.contents, record.is_observed) = (Contents::Data, false);
             }
-            if task.status.running_at.is_some() {
+            if is_used {
                 record.status = Status::Used;
             } else if record.status == Status::Abandoned {
                 record.status = Status::Unused;

@@ -2,6 +2,7 @@
 
 mod conversions;
 mod failover;
+mod first_start;
 
 use super::*;
 use crate::{
@@ -53,6 +54,7 @@ impl Cluster {
         harness.add(node(1));
         let db = harness.create(db);
         harness.settle();
+        harness.run_for(MINUTE);
         (2..=3).for_each(|number| _ = harness.add(node(number)));
         for number in 4..=6 {
             let manager = harness.add(node(number).manager());

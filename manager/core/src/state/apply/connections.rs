@@ -1,7 +1,9 @@
 //! Applying changes of the networks that one task is connected to by hand.
 
 use super::Refusal;
-use crate::state::{Event, IpamOwner, ObjectId, State, derived::claims};
+use crate::state::{
+    Event, IpamOwner, ObjectId, State, derived::claims, invariants::replication::may_convert_first,
+};
 use proto::model::{Alias, NetworkAddress, NetworkId, Task, TaskConnection, TaskId, TaskState, TaskStatus};
 use std::collections::BTreeSet;
 
@@ -84,7 +86,11 @@ impl State {
             true
         });
         self.give_all_up(id, left);
-        if has_begun && has_data {
+        let awaits_conversion = || {
+            status.state == TaskState::Ready
+                && self.task(id).is_some_and(|task| may_convert_first(self, task))
+        };
+        if has_data && (has_begun || awaits_conversion()) {
             self.note_home(id);
         } else if has_data && status.state == TaskState::Rejected {
             self.record_rejection(id);

@@ -6,7 +6,7 @@ use crate::state::{
     btree::{Map, Set},
     derived::{claims, health_grace, services::slot_spec, volume_usage::required_by},
     failures::{Failure, failure},
-    invariants::holds::pending_reason,
+    invariants::{holds::pending_reason, replication::may_convert_first},
     loads,
 };
 use proto::model::{
@@ -88,6 +88,7 @@ impl State {
             return Ok(None);
         }
         let has_grace = self.task(id).is_some_and(|task| health_grace::applies(self, task));
+        let is_deferred = self.task(id).is_some_and(|task| may_convert_first(self, task));
         let mut has_data = false;
         let event = self.change_task(id, |task| {
             // A task is immutable once it has a node.
@@ -97,6 +98,9 @@ impl State {
             has_data = claims::has_data(&task.spec);
             task.node = Some(node);
             task.addresses = addresses.to_vec();
+            if is_deferred && task.desired == DesiredState::Running {
+                task.desired = DesiredState::Ready;
+            }
             if has_grace {
                 task.unusual.health_grace = true;
             }

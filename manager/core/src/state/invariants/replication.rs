@@ -2,12 +2,13 @@
 
 use crate::state::{
     State,
+    derived::claims::{mounted_name, named_sources},
     records::{
         backups::{self, Operation, OperationKind, Part},
         volumes::Status,
     },
 };
-use proto::model::{NodeId, host_path::contains};
+use proto::model::{NodeId, SlotKey, Task, host_path::contains};
 use replication_core::{
     group::{Conversion, Group, Stage},
     pair::Phase,
@@ -38,6 +39,41 @@ pub(crate) fn is_changing_roles(group: &Group) -> bool {
 pub(crate) fn stops_tasks(group: &Group, stage: Stage) -> bool {
     is_changing_roles(group)
         || matches!(conversion(stage), Some(Conversion::Stopping | Conversion::Switching))
+}
+
+/// Returns the volumes of a task that are on no replicated device, and on which no other task of its slot has run.
+pub(crate) fn first_mounts<'a>(state: &'a State, task: &'a Task) -> impl Iterator<Item = String> {
+    let has_run = move |source: &str| {
+        state.tasks_in(task.service, task.slot).any(|other| {
+            other.id != task.id
+                && other.status.running_at.is_some()
+                && named_sources(&other.spec).any(|(it, _)| it == source)
+        })
+    };
+    let groups = &state.backups().replication.groups;
+    let is_on_device = move |name: &String| {
+        groups.values().any(|it| matches!(it.volumes.get(name), Some(Stage::Inside | Stage::Leaving(_))))
+    };
+    state
+        .claims(&task.spec)
+        .filter(move |claim| claim.binds && !has_run(claim.source))
+        .filter_map(move |claim| mounted_name(claim.source, &task.spec.name, task.slot))
+        .filter(move |name| !is_on_device(name))
+}
+
+/// Returns whether a task's volume may be converted before the task starts. Such a task is assigned as `Ready`, and binds its
+/// slot once it is prepared.
+///
+/// This runs when changes are applied, so it belongs to the feature level.
+pub(crate) fn may_convert_first(state: &State, task: &Task) -> bool {
+    let replication = &state.backups().replication;
+    let policy =
+        |source: &str| replication.policies.get(source).map(|it| it.enabled).or(replication.default_enabled);
+    named_sources(&task.spec).any(|(source, _)| policy(source) == Some(true))
+        && matches!(task.slot, SlotKey::Replica(_))
+        && !task.spec.mode.is_job()
+        && !task.preflight
+        && first_mounts(state, task).next().is_some()
 }
 
 /// Returns whether a user has removed, replaced or left a copy.
