@@ -49,8 +49,10 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     }
     if let Ok(outcome @ (DeployOutcome::Succeeded | DeployOutcome::AwaitingPromotion)) = result {
         result = project_delivery::verify(session, &applied.services).await.map(|()| outcome);
-        if result.is_ok() && !replicated.is_empty() {
-            result = Box::pin(replication::wait(session, &replicated, &args.wait)).await.map(|()| outcome);
+        if let (Ok(_), Some(spec)) = (&result, applied.stack.as_ref().and_then(|stack| stack.spec.as_ref())) {
+            result = Box::pin(replication::wait(session, &spec.name, replicated, &args.wait))
+                .await
+                .map(|()| outcome);
         }
     }
     if let Some(spec) = applied.stack.as_ref().and_then(|stack| stack.spec.as_ref()).filter(|_| !is_undone) {
