@@ -17,18 +17,18 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional_with_sizes},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split},
     net::{TcpListener, TcpStream},
     runtime::Handle,
     sync::mpsc,
-    task::{JoinHandle, JoinSet},
+    task::{JoinHandle, JoinSet, yield_now},
     time::{Instant, sleep, timeout},
 };
 use tracing::debug;
 
 /// DRBD has one connection for data, and one for acknowledgements.
 const STREAMS: usize = 2;
-const BUFFER_BYTES: usize = 128 << 10;
+const BUFFER_BYTES: usize = 64 << 10;
 /// The limit for authenticating a stream.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a member dials. The other one may have succeeded instead.
@@ -197,14 +197,28 @@ async fn forward(route: &Route, streams: mpsc::Receiver<Stream>) -> io::Result<(
     } else {
         connect_drbd(route.resource.local_addr(), streams).await
     };
-    let splice = |(mut local, mut remote): (TcpStream, Stream)| async move {
+    let splice = |(mut local, remote): (TcpStream, Stream)| async move {
         local.set_nodelay(true)?;
-        copy_bidirectional_with_sizes(&mut local, &mut remote, BUFFER_BYTES, BUFFER_BYTES).await
+        let ((from_local, to_local), (from_remote, to_remote)) = (local.split(), split(remote));
+        tokio::try_join!(copy_fairly(from_local, to_remote), copy_fairly(from_remote, to_local))
     };
     // In one task, a stream of data would delay the pings.
     let ended = JoinSet::from_iter(pairs?.into_iter().map(splice)).join_next().await;
     debug!(group = %route.resource.group, ?ended, "relay ended");
     Ok(())
+}
+
+/// Yields after each chunk. Tokio's own copy yields only after megabytes, so on a busy CPU, a sync would make DRBD's pings
+/// time out.
+async fn copy_fairly(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
+    let mut chunk = Vec::with_capacity(BUFFER_BYTES);
+    while from.read_buf(&mut chunk).await? > 0 {
+        to.write_all(&chunk).await?;
+        to.flush().await?;
+        chunk.clear();
+        yield_now().await;
+    }
+    to.shutdown().await
 }
 
 async fn accept_drbd(
@@ -241,4 +255,20 @@ async fn connect_drbd(
         }
     }
     Ok(pairs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+
+    #[tokio::test]
+    async fn a_stream_that_is_always_ready_yields_after_one_chunk() {
+        let (sent, mut received) = (vec![7; 3 * BUFFER_BYTES], Vec::new());
+        let mut rest = sent.as_slice();
+        assert!(copy_fairly(&mut rest, &mut received).now_or_never().is_none());
+        assert_eq!(received.len(), BUFFER_BYTES);
+        copy_fairly(rest, &mut received).await.unwrap();
+        assert_eq!(received, sent);
+    }
 }
