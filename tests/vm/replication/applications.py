@@ -1,5 +1,6 @@
 """Scenarios: the example applications, unedited, lose each node in turn under load through their routes."""
 
+import re
 import shutil
 import subprocess
 import time
@@ -30,19 +31,23 @@ class Application:
 
     def deploy(self, **environment):
         files = "-c compose.yaml -c compose.routes.yaml"
-        self.cluster.shoal(f"stack deploy {files} {self.name}", cwd=self.project, **environment)
+        command = f"stack deploy {files} {self.name}"
+        self.cluster.shoal(command, cwd=self.project, context="laptop", **environment)
 
     def files(self, service, directory):
-        """Returns the rows whose upload is complete. Each has one line."""
+        """Returns the rows whose upload is complete. Each has one line, or zeros if a power cut lost it."""
         script = f"cat {directory}/row*"
-        return self.cluster.shoal(f"exec {self.name}_{service} sh -c '{script}'").split()
+        return re.findall(r"row\d+", self.cluster.shoal(f"exec {self.name}_{service} sh -c '{script}'"))
 
 
 class Shop(Application):
     name, images, volume_count = "shop", ("nginx", "python", "postgres", "redis"), 3
 
     def install(self):
+        """Its volumes are replicated from their first start, and when the deployment ends."""
+        self.cluster.shoal("swarm update --volume-replication on")
         self.deploy(SHOP_HOST="shop.test", SHOP_TLS="off")
+        check_protected(self)
 
     def write(self, guest, row):
         self.http(guest, f"products/row{row}", "-X", "PUT", "--data-binary", f"row{row}\n", timeout=10)
@@ -58,6 +63,7 @@ class WordPress(Application):
     name, images, volume_count = "wordpress", ("nginx", "wordpress-fpm", "wordpress-db"), 3
 
     def install(self):
+        """Its volumes are converted after they have data."""
         route = 'services: {nginx: {x-routes: ["wordpress.test:8080,tls=off"]}}'
         (self.project / "compose.routes.yaml").write_text(route)
         self.deploy()
@@ -67,6 +73,7 @@ class WordPress(Application):
         self.http(guest, "wp-admin/install.php?step=2", "-d", form, timeout=300)
         eventually(self.http, guest, "wp-login.php", "-d", "log=ada&pwd=x")
         self.nonce = eventually(self.http, guest, "wp-admin/admin-ajax.php?action=rest-nonce")
+        self.cluster.shoal("swarm update --volume-replication on")
 
     def write(self, guest, row):
         headers = [f"-HX-WP-Nonce: {self.nonce}", "-HContent-Type: text/plain"]
@@ -82,13 +89,14 @@ class WordPress(Application):
         return self.files("wordpress", "/var/www/html/wp-content/uploads/*/*")
 
 
-def wait_until_protected(app):
-    def check():
-        states = {name: row["Replication"] for name, row in app.cluster.volumes().items()}
-        assert list(states.values()) == ["in sync"] * app.volume_count, states
+def check_protected(app):
+    states = {name: row["Replication"] for name, row in app.cluster.volumes().items()}
+    assert list(states.values()) == ["in sync"] * app.volume_count, states
 
+
+def wait_until_protected(app):
     app.cluster.wait_for_nodes()
-    eventually(check, timeout=900)
+    eventually(check_protected, app, timeout=900)
 
 
 def lose_node(app, load, guest, cuts):
@@ -110,7 +118,8 @@ def lose_node(app, load, guest, cuts):
     lost_rows = written.keys() - eventually(app.rows)
     lost_uploads = written.keys() - eventually(app.uploads)
     too_old = {name for name in lost_uploads if all(abs(cut - written[name]) > UPLOAD_AGE for cut in cuts)}
-    assert (lost_rows, too_old) == (set(), set())
+    assert not lost_rows, f"lost rows: {lost_rows}"
+    assert not too_old, f"lost uploads: {too_old}"
     pause = load.longest_pause(start)
     print(f"ok; longest pause {pause:.0f} s; {len(written)} rows, {len(lost_uploads)} recent uploads lost")
 
@@ -118,7 +127,6 @@ def lose_node(app, load, guest, cuts):
 def run(cluster, application):
     app = application(cluster)
     app.install()
-    cluster.shoal("swarm update --volume-replication on")
     wait_until_protected(app)
     load, cuts = Load(cluster.guests, app.write, pacing=1), []
     load.wait_for_writes()

@@ -54,10 +54,21 @@ class Manager:
             self._daemon.wait()
             self._daemon = None
 
-    def shoal(self, arguments, cwd=None, status=0, **environment):
-        """Returns the output of a command on its socket."""
+    def add(self, node):
+        """Joins a guest as a worker, or another manager."""
+        is_worker = isinstance(node, Guest)
+        token = self.shoal(f"swarm join-token -q {'worker' if is_worker else 'manager'}")
+        join = f"swarm join --advertise-addr {node.address} --token {token} {self.address}"
+        if is_worker:
+            node.sh(f"shoal {join}")
+        else:
+            node.shoal(f"{join} --availability drain")
+
+    def shoal(self, arguments, cwd=None, status=0, context=None, **environment):
+        """Returns the output of a command on its socket, or through a context."""
+        endpoint = ["--context", context] if context else ["-H", f"unix://{self.directory}/run/shoal.sock"]
         done = subprocess.run(
-            [self._cluster.binary, "-H", f"unix://{self.directory}/run/shoal.sock", *shlex.split(arguments)],
+            [self._cluster.binary, *endpoint, *shlex.split(arguments)],
             cwd=cwd,
             env={**self._cluster.environment, **environment},
             stdin=subprocess.DEVNULL,
@@ -98,15 +109,12 @@ class Cluster:
         leader = self.managers[1]
         leader.shoal(f"swarm init --advertise-addr {leader.address} --availability drain")
         leader.shoal("swarm update --dispatcher-heartbeat 3s")
-
-        def join(node, role):
-            token = leader.shoal(f"swarm join-token -q {role}")
-            return f"swarm join --advertise-addr {node.address} --token {token} {leader.address}"
-
         for manager in (self.witness, self.managers[2]):
-            manager.shoal(f"{join(manager, 'manager')} --availability drain")
-        concurrently(*(lambda it=it: it.sh(f"shoal {join(it, 'worker')}") for it in self.guests))
+            leader.add(manager)
+        concurrently(*(lambda guest=guest: leader.add(guest) for guest in self.guests))
         self.wait_for_nodes()
+        token = self.shoal("user create --quiet --role admin ada")
+        self.shoal(f"context create --host {self.witness.address} --token {token} laptop")
 
     def destroy(self):
         self.cut_power(*self.guests)
