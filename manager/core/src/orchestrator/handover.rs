@@ -22,7 +22,6 @@ use crate::{
         failover::is_substitute,
         slots::{self, SlotTasks},
     },
-    replication::start_delayed_until,
     scope::Scope,
     state::{
         Change, State,
@@ -42,14 +41,17 @@ pub const OLD_TASK_WAIT: Duration = Duration::from_secs(60);
 /// Time that a new leader waits for status reports before a task counts as late. After an outage of the managers, all would be.
 const NEW_LEADER_GRACE: Duration = Duration::from_secs(60);
 
+/// Returns the time before which a higher layer does not let a task start.
+type StartDelay = fn(&State, &Task, Moment) -> Option<Timestamp>;
+
 /// Starts the replacements whose time has come, and stops what they replace.
-pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment) -> Decision {
+pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, delay: StartDelay) -> Decision {
     let mut decision = Decision::default();
     for service in scope.services(state).filter(|service| !service.removing) {
         let dependencies_met_at = OnceCell::new();
         for slot in scope.slots(state, service.id).iter() {
             decision.turn_to_slot(service.id, slot.key);
-            start_ready(state, service, &slot, &dependencies_met_at, moment, &mut decision);
+            start_ready(state, service, &slot, &dependencies_met_at, delay, moment, &mut decision);
             if slot.tasks.len() > 1 {
                 stop_replaced(state, service, &slot, moment, &mut decision);
             }
@@ -63,6 +65,7 @@ fn start_ready(
     service: &Service,
     slot: &SlotTasks<'_>,
     dependencies_met_at: &OnceCell<Option<Timestamp>>,
+    delay: StartDelay,
     moment: Moment,
     decision: &mut Decision,
 ) {
@@ -70,9 +73,8 @@ fn start_ready(
     for task in slot.live().filter(is_held_back) {
         let predecessors = slot.tasks.iter().filter(|other| other.id != task.id);
         let waits_until = predecessors.filter_map(|other| blocks_until(state, task, other)).max();
-        let mut at = waits_until
-            .max(restart::starts_at(service, task, moment))
-            .max(start_delayed_until(state, task, moment));
+        let mut at =
+            waits_until.max(restart::starts_at(service, task, moment)).max(delay(state, task, moment));
         if at <= Some(moment.now)
             && let Some(deadline) = start_order::deadline(task, moment)
         {

@@ -22,7 +22,9 @@ use crate::{
     orchestrator::{enforcer, failover, global, handover, job, replicated, restart, taints},
     payloads,
     queries::contacts::Liveness,
-    reaper, releases, replacement, routes, scheduler,
+    reaper, releases, replacement,
+    replication::start_delayed_until,
+    routes, scheduler,
     scope::Scope,
     stacks,
     state::{Change, State, Transaction},
@@ -134,7 +136,7 @@ impl Reconciler {
         loops.run_on("enforcer", |state, scope| enforcer::decide(state, scope, moment, ids));
         loops.run_on("restart", |state, scope| restart::decide(state, scope, moment, ids));
         loops.run("backups", |state| backups::decide(state, now, liveness, ids));
-        loops.run_on("handover", |state, scope| handover::decide(state, scope, moment));
+        loops.run_on("handover", |state, scope| handover::decide(state, scope, moment, start_delayed_until));
         loops.run("releases", |state| releases::decide(state, moment, ids));
         loops.run("stacks", stacks::decide);
         loops.run_on("allocator", |state, scope| allocator::decide(state, scope, moment));
