@@ -14,7 +14,8 @@ services:
     image: example-sqlite:1
     user: root
     restart: unless-stopped
-    entrypoint: [busybox, nc, -ll, -p, "7000", -e, sqlite3, -bail, -cmd, .timeout 9000, /data/db]
+    entrypoint: [busybox, sh, -c, 'echo started >>/data/starts; exec "$$@"', sh]
+    command: [busybox, nc, -ll, -p, "7000", -e, sqlite3, -bail, -cmd, .timeout 9000, /data/db]
     ports: ["7000:7000"]
     volumes: ["data:/data", "./files:/files"]
 volumes:
@@ -39,14 +40,18 @@ def write(guest, row):
 class Database:
     def __init__(self, cluster):
         self.cluster, self.shoal = cluster, cluster.shoal
-        project = cluster.scratch / "ledger"
-        project.mkdir(exist_ok=True)
-        (project / "compose.yaml").write_text(COMPOSE)
         cluster.load_images("sqlite")
         self.load = Load(cluster.guests, write)
-        self.shoal("stack deploy ledger", cwd=project)
+        self.deploy("ledger", COMPOSE)
+        assert self.run("busybox cat /data/starts") == "started", "the conversion interrupted the first task"
         eventually(self.run, "echo kept >/files/note; busybox sync")
         self.check()
+
+    def deploy(self, stack, text):
+        project = self.cluster.scratch / stack
+        project.mkdir(exist_ok=True)
+        (project / "compose.yaml").write_text(text)
+        self.shoal(f"stack deploy {stack}", cwd=project)
 
     def check(self):
         """Waits until the cluster has healed, and checks that nothing was lost."""
@@ -179,6 +184,20 @@ def the_volume_grows_once_the_standby_has_space(db):
     db.primary.sh(f"rm {big}")
 
 
+def the_primary_loses_power_while_the_volume_grows(db):
+    big = f"{DATA}/volumes/{VOLUME}/_data/big"
+    size = f"df -m --output=size {big} | tail -1"
+    before = int(db.primary.sh(f"touch {big}; {size}"))
+    # The images grow first, then the device, and then the file system.
+    db.primary.sh(
+        f"old=$(cat /sys/block/drbd*/size); fallocate -l {before - 300}M {big}; sync {big};"
+        'while [ "$(cat /sys/block/drbd*/size)" = "$old" ]; do :; done'
+    )
+    the_primary_loses_power(db)
+    db.standby.wait(f"test $({size}) -gt {before}")
+    db.standby.sh(f"rm {big}")
+
+
 def one_reachable_node_is_enough(db):
     rule = f"ip saddr {db.primary.address} tcp dport 2377 tcp flags syn drop"
     db.standby.sh(
@@ -198,6 +217,51 @@ def a_snapshot_is_restored(db):
     for row in set(db.load.acknowledged) - acknowledged:
         del db.load.acknowledged[row]
     eventually(db.run, "test ! -e /data/later")
+
+
+def the_stack_is_cloned_under_load(db):
+    acknowledged = set(db.load.acknowledged)
+    db.shoal("stack snapshot ledger")
+    db.deploy("staging", COMPOSE.replace("7000:7000", "7001:7000").replace("x-replication: true", ""))
+    db.shoal("stack restore --from ledger staging")
+    rows = db.shoal("exec staging_db sqlite3 /data/db 'select id from rows'").split()
+    assert acknowledged <= set(map(int, rows))
+    db.shoal("stack rm --volumes --force staging")
+
+
+def a_deployment_adds_a_volume(db):
+    db.deploy("ledger", COMPOSE.replace('"data:/data"', '"data:/data", "logs:/logs"') + "  logs:\n")
+    assert db.cluster.volumes()["ledger_logs"]["Replication"] == "in sync"
+
+
+def a_new_node_replaces_a_lost_standby(db):
+    db.standby.cut_power()
+    db.standby.power_on()
+    db.standby.sh(f"rm -rf {DATA}/*")
+    db.cluster.start_daemon(db.standby)
+    eventually(db.shoal, f"node rm --force {db.standby.name}")
+    db.cluster.witness.add(db.standby)
+
+
+def a_backup_from_before_a_switchover_is_restored(db):
+    cluster, backup, key = db.cluster, db.cluster.scratch / "backup", db.cluster.scratch / "backup.key"
+    key.write_text(db.shoal("swarm backup key"))
+    db.shoal(f"swarm backup create --with-images {backup}")
+    a_drain_switches_over(db)
+    for manager in cluster.managers:
+        manager.cut_power()
+        manager.directory = manager.directory.with_suffix(".new")
+        manager.power_on()
+    db.shoal(f"swarm backup restore --advertise-addr {cluster.witness.address} --key-file {key} {backup}")
+    for line in db.shoal("node ls --format '{{.ID}} {{.Hostname}} {{.ManagerStatus}}'").splitlines():
+        node, hostname, *role = line.split()
+        if hostname.startswith("manager"):
+            db.shoal(f"node update --availability drain {node}" if role else f"node rm --force {node}")
+    for manager in cluster.managers[1:]:
+        cluster.witness.add(manager)
+    assert cluster.wait_for_state(VOLUME)[0] is db.standby
+    # Its container is newer than the backup, and would be kept for 10 minutes.
+    db.standby.sh("kill -KILL $(pgrep -f '^busybox nc')")
 
 
 def a_copy_is_adopted_after_both_lose_power(db):
@@ -252,10 +316,15 @@ ALL = [
     the_standbys_disk_fails,
     one_reachable_node_is_enough,
     a_snapshot_is_restored,
+    the_stack_is_cloned_under_load,
+    a_deployment_adds_a_volume,
+    a_new_node_replaces_a_lost_standby,
     a_copy_is_adopted_after_both_lose_power,
     it_is_turned_off_and_on_with_a_power_cut,
     a_new_cluster_is_forced,
+    a_backup_from_before_a_switchover_is_restored,
     the_volume_grows_once_the_standby_has_space,
+    the_primary_loses_power_while_the_volume_grows,
 ]
 
 
