@@ -17,8 +17,9 @@ UPLOAD_AGE = 2
 class Application:
     def __init__(self, cluster):
         self.cluster = cluster
-        self.project = cluster.scratch / self.name
+        self.project = cluster.laptop / self.name
         shutil.copytree(DEPLOY / self.name, self.project, dirs_exist_ok=True)
+        subprocess.run("git init --quiet && git add --all", shell=True, cwd=self.project, check=True)
         cluster.load_images(*self.images)
 
     def http(self, guest, path, *options, timeout=30):

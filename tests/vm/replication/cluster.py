@@ -7,12 +7,15 @@ node on the host, which loses power together with its guest.
 import json
 import os
 import shlex
+import shutil
 import subprocess
 
 from guest import DATA, LAUNCHER, NETWORKS, Guest, concurrently, eventually, run
 
 DAEMON = "daemon --disk-pressure-threshold 100 --log-level info,openraft=error"
 MORTAL = ["setpriv", "--pdeathsig", "KILL"]
+HIDE_DIRECTORY = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none "$0" && exec "$@"']
+CURL = ["curl", "-fsS", "--noproxy", "*"]
 GROUPS = f"{DATA}/volumes/.replicated"
 # Seconds. Unpacking an image or converting a volume takes minutes under emulation.
 COMMAND_TIMEOUT = 1200
@@ -40,7 +43,9 @@ class Manager:
     def power_on(self):
         run("ip", "link", "set", self.name, "master", "lan")
         options = f"--hostname {self.name} --data-dir {self.directory}/data --run-dir {self.directory}/run"
-        command = ["nsenter", f"--net=/run/netns/{self.name}", *MORTAL, self._cluster.binary]
+        options += f" --metrics-addr {self.address}"
+        hide = [*HIDE_DIRECTORY, self._cluster.laptop]
+        command = ["nsenter", f"--net=/run/netns/{self.name}", *hide, *MORTAL, self._cluster.binary]
         with self._cluster.log(self.name) as log:
             command += f"{DAEMON} {options}".split()
             self._daemon = subprocess.Popen(command, env=self._cluster.environment, stdout=log, stderr=log)
@@ -53,6 +58,10 @@ class Manager:
             self._daemon.kill()
             self._daemon.wait()
             self._daemon = None
+            # Its proxy and shims outlive the daemon.
+            while pids := run("ip", "netns", "pids", self.name).split():
+                subprocess.run(["kill", "-KILL", *pids], capture_output=True, check=False)
+            shutil.rmtree(self.directory / "run")
 
     def add(self, node):
         """Joins a guest as a worker, or another manager."""
@@ -87,6 +96,9 @@ class Cluster:
     def __init__(self, work, scratch, binary):
         """`work` is make-image's directory, which also has the image archives and receives the logs."""
         self.work, self.scratch, self.binary = work, scratch, binary
+        # The client's files, which no node can read.
+        self.laptop = scratch / "laptop"
+        self.laptop.mkdir()
         extra = scratch / "extra"
         extra.mkdir()
         run("strip", "-o", extra / "shoal", binary)
@@ -119,9 +131,6 @@ class Cluster:
     def destroy(self):
         self.cut_power(*self.guests)
         self.witness.cut_power()
-        for point in reversed(run("findmnt", "--raw", "--noheadings", "--output", "TARGET").split()):
-            if point.startswith(f"{self.scratch}/"):
-                run("umount", "--lazy", point)
 
     def shoal(self, arguments, **options):
         return next(manager for manager in self.managers if manager.is_on()).shoal(arguments, **options)
@@ -183,6 +192,22 @@ class Cluster:
             return sorted(self.guests, key=lambda guest: guest.name != row["Node"])
 
         return eventually(check)
+
+    def metrics(self):
+        urls = [f"http://{manager.address}:9323/metrics" for manager in self.managers if manager.is_on()]
+        return run(*CURL, *urls)
+
+    def page(self, path):
+        """Returns the HTML of a dashboard page."""
+        command = [self.binary, "--context", "laptop", "dashboard", "--no-browser"]
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
+        with subprocess.Popen(command, env=self.environment, text=True, **pipes) as dashboard:
+            try:
+                origin, code = dashboard.stdout.readline().strip().split("/login?")
+                login = ["-H", f"Origin: {origin}", "-d", f"{code}&next={path}", f"{origin}/login"]
+                return run(*CURL, "--location", "--cookie", "", *login)
+            finally:
+                dashboard.terminate()
 
     def log(self, name):
         return (self.work / f"{name}.shoal.log").open("a")

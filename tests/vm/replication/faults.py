@@ -90,13 +90,26 @@ def the_standby_loses_power(db):
     db.cluster.cut_power(db.standby)
     db.load.wait_for_writes()
     db.cluster.wait_for_state(VOLUME, "degraded")
+    eventually(check_degradation_is_reported, db)
     db.cluster.power_on(db.standby)
+
+
+def check_degradation_is_reported(db):
+    db.check_problem(VOLUME)
+    assert f'shoal_volume_in_sync{{node="{db.primary.name}",volume="{VOLUME}"}} 0' in db.cluster.metrics()
+    assert "Degraded" in db.cluster.page("volumes")
+    assert VOLUME in db.cluster.page("").partition("Node loss")[2]
 
 
 def a_drain_switches_over(db):
     db.shoal(f"node drain {db.primary.name}")
     db.wait_for_failover()
     db.shoal(f"node update --availability active {db.primary.name}")
+
+
+def the_volume_is_moved_to_its_standby(db):
+    db.shoal(f"volume move {VOLUME} {db.standby.name}")
+    assert db.cluster.wait_for_state(VOLUME)[0] is db.standby
 
 
 def an_upgrade_of_the_daemon_restarts_no_task(db):
@@ -164,6 +177,15 @@ def the_standbys_disk_fails(db):
     db.cluster.wait_for_state(VOLUME, "degraded")
     db.load.wait_for_writes()
     repair_disk(db, db.standby)
+
+
+def the_primarys_disk_is_full(db):
+    db.primary.sh(f"fallocate -l 100G {DATA}/filler || cat /dev/zero >>{DATA}/filler", check=False)
+    db.load.wait_for_writes()
+    db.cluster.cut_power(db.standby)
+    db.load.wait_for_writes()
+    db.primary.sh(f"rm {DATA}/filler")
+    db.cluster.power_on(db.standby)
 
 
 def repair_disk(db, guest):
@@ -306,6 +328,7 @@ ALL = [
     *SHORT,
     the_standby_loses_power,
     a_drain_switches_over,
+    the_volume_is_moved_to_its_standby,
     an_upgrade_of_the_daemon_restarts_no_task,
     the_primary_cannot_send,
     the_daemon_dies_beside_its_task,
@@ -314,6 +337,7 @@ ALL = [
     all_nodes_lose_power_and_the_standby_boots_first,
     the_primarys_disk_fails,
     the_standbys_disk_fails,
+    the_primarys_disk_is_full,
     one_reachable_node_is_enough,
     a_snapshot_is_restored,
     the_stack_is_cloned_under_load,

@@ -99,8 +99,8 @@ class Guest:
             *("qemu-system-x86_64", "-accel", "tcg", "-m", str(self.memory_mib), "-nodefaults", "-no-reboot"),
             *("-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd.img"),
             *("-append", f"{kernel_options} NUMBER={self.number}", "-display", "none", "-serial", "stdio"),
-            # RDRAND seeds the kernel's random numbers at boot.
-            *("-cpu", "qemu64,+rdrand"),
+            # RDRAND seeds the kernel's random numbers at boot. AES-GCM uses the rest.
+            *("-cpu", "qemu64,+rdrand,+aes,+pclmulqdq,+ssse3,+sse4.1"),
         ]
         for drive in drives:
             command += ("-drive", f"{drive},format=raw,if=virtio")
