@@ -1,6 +1,6 @@
 //! Placement rules for kept anonymous volumes, beyond those of named volumes.
 
-use super::Location;
+use super::{Location, rebinding::has_failed_over};
 use crate::{
     queries::placement,
     state::{
@@ -117,5 +117,6 @@ pub(crate) fn is_left_behind(state: &State, copy: &VolumeRecord) -> bool {
     copy.contents == Contents::Data
         && matches!(copy.status, Status::Used | Status::Abandoned)
         && !state.backups().retirements.iter().any(|it| it.node == copy.node && it.name == copy.name)
+        && !has_failed_over(state, copy)
         && state.volumes_named(&copy.name).any(replaces_it)
 }

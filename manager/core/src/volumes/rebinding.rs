@@ -14,7 +14,10 @@ use crate::{
     },
 };
 use proto::model::{NodeId, host_path::is_host_path};
-use replication_core::{group::Group, pair::Pair};
+use replication_core::{
+    group::{Disposal, Group},
+    pair::Pair,
+};
 
 /// How far the epoch of a restored group rises, to pass any that an unreachable member knows.
 const EPOCHS_SKIPPED: u64 = 1 << 20;
@@ -89,11 +92,24 @@ pub(crate) fn follow_primary(state: &State, group: &Group, old: &VolumeRecord) -
         let set = BackupSet { node, hostname: hostname(state, node), ..set.clone() };
         changes.push(Change::ChangeBackups(vec![BackupChange::PutSet(Box::new(set))]));
     }
-    let unlinked = VolumeRecord { storage: Storage::Named, version: u64::MAX, ..old.clone() };
+    let unlinked =
+        VolumeRecord { storage: Storage::Named, is_observed: false, version: u64::MAX, ..old.clone() };
     let mut records = vec![VolumeChange::Put(unlinked)];
     records.extend(relocate(state, new, old.node, &|name| group.volumes.contains_key(name)));
     changes.push(Change::ChangeVolumes(records));
     changes
+}
+
+/// Returns whether a record was left on a former primary by [`follow_primary`], and the new primary has all of its data.
+pub(super) fn has_failed_over(state: &State, copy: &VolumeRecord) -> bool {
+    let was_primary = |group: &Group| {
+        group.volumes.contains_key(&copy.name)
+            && (group.pair.standby.is_some_and(|it| it.node == copy.node)
+                || group.former.get(&copy.node) == Some(&Disposal::Delete))
+    };
+    copy.status == Status::Abandoned
+        && !copy.is_observed
+        && state.backups().replication.groups.values().any(was_primary)
 }
 
 /// Returns the transaction that stores the next revision of a group, in the cluster's generation.

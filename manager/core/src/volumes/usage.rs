@@ -1,7 +1,7 @@
 //! The services that use a copy, and the requests that adopt or forget one.
 
 use super::{
-    rebinding::{follow_primary, record_on_device, revise_group},
+    rebinding::{follow_primary, has_failed_over, record_on_device, revise_group},
     stand_ins,
 };
 use crate::{
@@ -92,7 +92,7 @@ pub fn users(state: &State, copy: &VolumeRecord) -> BTreeSet<Name> {
 /// Returns the data on a node, each with the services that wait while the node is unavailable. It omits what fails over.
 pub fn waiting_without(state: &State, node: NodeId) -> Vec<(&VolumeRecord, BTreeSet<Name>)> {
     let mut data = Vec::new();
-    for copy in state.volumes().filter(|copy| copy.node == node) {
+    for copy in state.volumes().filter(|copy| copy.node == node && !has_failed_over(state, copy)) {
         if state.backups().replication.group_of(&copy.name, node).is_some_and(|it| can_fail_over(state, it)) {
             continue;
         }

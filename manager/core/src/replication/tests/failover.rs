@@ -2,10 +2,13 @@
 
 use super::*;
 use crate::{
-    state::Change,
-    volumes::{self, VolumeError},
+    state::{Change, records::volumes::Contents},
+    volumes::{self, Observation, VolumeError},
 };
-use proto::model::{ExitStatus, RestartCondition, SlotKey, TaskStatus};
+use proto::model::{
+    ExitStatus, MountKind, RestartCondition, SlotKey, TaskStatus, VolumeOptions,
+    anonymous_volumes::{FROM_IMAGE, KEPT_LABEL, in_first_slot, source},
+};
 use replication_core::group::Disposal;
 
 impl Cluster {
@@ -13,6 +16,13 @@ impl Cluster {
         self.harness.apply(&volumes::adopt(&self.harness.state, DATA, id(node), None)?);
         self.settle();
         Ok(())
+    }
+
+    fn observe_data(&mut self, node: u128, name: &str) {
+        let (state, contents) = (&self.harness.state, Contents::Data);
+        let found =
+            Observation { name: name.into(), contents, stack: None, imported_at: None, host_contents: None };
+        self.harness.apply(&volumes::observe(state, id(node), state.version(), &[].into(), vec![found]));
     }
 
     fn restore(&mut self, backup: State) {
@@ -33,6 +43,29 @@ fn the_standby_takes_over_before_the_primary_is_marked_down_and_fails_back() {
     cluster.assert_in_sync(2, 1);
     cluster.lose(2);
     assert_eq!((cluster.runs_on(), cluster.listed().state()), (Some(1), Health::Degraded));
+}
+
+#[test]
+fn a_failover_leaves_no_data_behind() {
+    let source = source("shop_db", "/data", 1);
+    let name = in_first_slot(&source);
+    let options =
+        VolumeOptions { labels: [(KEPT_LABEL.into(), FROM_IMAGE.into())].into(), ..Default::default() };
+    let mut cluster =
+        Cluster::with(service("shop_db").mount(MountKind::Volume { name: Some(source), options }));
+    cluster.observe_data(1, &name);
+    cluster.set(&name, true).unwrap();
+    let reported = |cluster: &Cluster| {
+        let state = &cluster.harness.state;
+        let left_behind = state.volumes().filter(|copy| volumes::is_left_behind(state, copy));
+        (left_behind.count(), volumes::waiting_without(state, id(1)).len())
+    };
+    cluster.lose(1);
+    assert_eq!((cluster.members(), reported(&cluster)), (vec![2, 1], (0, 0)));
+    cluster.wait(10 * MINUTE);
+    assert_eq!((cluster.members(), reported(&cluster)), (vec![2, 3], (0, 0)));
+    cluster.observe_data(1, &name);
+    assert_eq!(reported(&cluster), (1, 1), "the node has other data under that name");
 }
 
 #[test]
