@@ -30,6 +30,7 @@ pub use anonymous::unwritten_nodes;
 pub(crate) use anonymous::{adoption_source, is_left_behind, pending_adoption};
 pub(crate) use location::{Location, Nodes, is_settled, locate, stand_ins};
 pub use observation::{Observation, observe};
+pub use rebinding::has_failed_over;
 pub(crate) use removal::check_unneeded;
 pub use removal::{RemovalError, check_removal, declare_external, is_defined_by_stack};
 pub(crate) use sharing::Sharing;

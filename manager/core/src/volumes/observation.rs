@@ -1,6 +1,6 @@
 //! Updates the volume records from what a node has on its disks.
 
-use super::{usage::transaction, users};
+use super::{has_failed_over, usage::transaction, users};
 use crate::{
     queries::ownership::mounting_stacks,
     state::{
@@ -94,6 +94,10 @@ fn updated(state: &State, node: &Node, known: Option<&VolumeRecord>, found: Obse
     let is_new_import = found.imported_at.is_some() && found.imported_at != record.imported_at;
     if is_new_import && (record.status != Status::Used || users(state, &record).is_empty()) {
         record.status = Status::Imported;
+    }
+    // A former primary reports the volume until it has removed its link.
+    if has_failed_over(state, &record) {
+        return record;
     }
     let host_contents = found.host_contents.filter(|_| state.has_level(STORAGE_LEVEL));
     if host_contents.is_some() {

@@ -1,5 +1,6 @@
 //! The changes that make another node's copy the one that tasks use.
 
+use super::forget;
 use crate::{
     queries::{backups::set_of, host_directories::with_nested},
     state::{
@@ -100,16 +101,17 @@ pub(crate) fn follow_primary(state: &State, group: &Group, old: &VolumeRecord) -
     changes
 }
 
-/// Returns whether a record was left on a former primary by [`follow_primary`], and the new primary has all of its data.
-pub(super) fn has_failed_over(state: &State, copy: &VolumeRecord) -> bool {
-    let was_primary = |group: &Group| {
-        group.volumes.contains_key(&copy.name)
-            && (group.pair.standby.is_some_and(|it| it.node == copy.node)
-                || group.former.get(&copy.node) == Some(&Disposal::Delete))
-    };
+/// Returns whether a record is that of a former primary, whose successor has all of its data.
+pub fn has_failed_over(state: &State, copy: &VolumeRecord) -> bool {
+    state.backups().replication.groups.values().any(|group| has_failed_over_in(group, copy))
+}
+
+fn has_failed_over_in(group: &Group, copy: &VolumeRecord) -> bool {
     copy.status == Status::Abandoned
         && !copy.is_observed
-        && state.backups().replication.groups.values().any(was_primary)
+        && group.volumes.contains_key(&copy.name)
+        && (group.pair.standby.is_some_and(|it| it.node == copy.node)
+            || group.former.get(&copy.node) == Some(&Disposal::Delete))
 }
 
 /// Returns the transaction that stores the next revision of a group, in the cluster's generation.
@@ -117,7 +119,18 @@ pub(crate) fn revise_group(state: &State, known: &Group, next: Group) -> Transac
     let generation = generation(state);
     let skipped = if known.generation < generation { EPOCHS_SKIPPED } else { 0 };
     let pair = Pair { epoch: next.pair.epoch + skipped, ..next.pair };
-    put_group(state, Some(known), Group { generation, version: known.version + 1, pair, ..next })
+    // Outside the group, a former primary's record would look like a copy with data of its own.
+    let stays = |copy: &VolumeRecord| {
+        next.volumes.contains_key(&copy.name)
+            && (pair.member(copy.node).is_some() || next.former.contains_key(&copy.node))
+    };
+    let copies = known.volumes.keys().flat_map(|name| state.volumes_named(name));
+    let obsolete = copies.filter(|copy| has_failed_over_in(known, copy) && !stays(copy));
+    let removals = Vec::from_iter(obsolete.flat_map(|copy| forget(state, &copy.name, copy.node).changes));
+    let mut revised =
+        put_group(state, Some(known), Group { generation, version: known.version + 1, pair, ..next });
+    revised.changes.extend(removals);
+    revised
 }
 
 /// Returns the transaction that stores a record unchanged.

@@ -132,8 +132,10 @@ pub fn adopt(
     }
     // A standby's record is left from its time as the primary, and has no files.
     let is_standby = adopted_group(state, name, node).is_some_and(|it| it.pair.primary.node != node);
-    let chosen =
-        state.volume(name, node).filter(|copy| !copy.is_lost(state) && !is_standby).ok_or_else(|| {
+    let chosen = state
+        .volume(name, node)
+        .filter(|copy| !copy.is_lost(state) && !is_standby && !has_failed_over(state, copy))
+        .ok_or_else(|| {
             let node = state.node(node).map_or_else(|| node.to_string(), |node| hostname(node));
             VolumeError::NotFound { name: name.to_owned(), node }
         })?;

@@ -11,7 +11,7 @@ use manager_core::{
         derived::{claims::is_host_path, edge_service::edge_service},
         records::volumes::{Owner, Status, Storage},
     },
-    volumes::{is_defined_by_stack, users},
+    volumes::{has_failed_over, is_defined_by_stack, users},
 };
 use proto::{
     model::{
@@ -91,7 +91,7 @@ pub(super) fn volumes(
     }
     // A lost host path is listed so that it can be forgotten.
     let records = state.volumes().filter(|copy| is_volume(state, copy) || copy.is_lost(state));
-    for copy in records.filter(|copy| nodes.contains(&copy.node)) {
+    for copy in records.filter(|copy| nodes.contains(&copy.node) && !has_failed_over(state, copy)) {
         let summary = VolumeSummary { name: copy.name.clone(), ..Default::default() };
         volumes.push(ClusterVolume { is_unreachable: true, ..volume(user, state, copy.node, summary) });
     }

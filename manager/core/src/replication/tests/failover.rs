@@ -65,7 +65,26 @@ fn a_failover_leaves_no_data_behind() {
     cluster.wait(10 * MINUTE);
     assert_eq!((cluster.members(), reported(&cluster)), (vec![2, 3], (0, 0)));
     cluster.observe_data(1, &name);
-    assert_eq!(reported(&cluster), (1, 1), "the node has other data under that name");
+    assert_eq!(reported(&cluster), (0, 0), "a returning node reports its link as data");
+}
+
+#[test]
+fn a_replaced_primary_cannot_be_adopted() {
+    let mut cluster = Cluster::replicated(db());
+    cluster.lose(1);
+    cluster.harness.scale(cluster.db, 0);
+    cluster.wait(10 * MINUTE);
+    assert_eq!(cluster.members(), [2, 3]);
+    assert!(matches!(cluster.adopt(1), Err(VolumeError::NotFound { .. })));
+}
+
+#[test]
+fn a_volume_that_leaves_its_group_has_no_record_on_the_former_primary() {
+    let mut cluster = Cluster::replicated(db());
+    cluster.lose(1);
+    cluster.set(DATA, false).unwrap();
+    let nodes = Vec::from_iter(cluster.harness.state.volumes_named(DATA).map(|copy| copy.node));
+    assert_eq!((nodes, cluster.runs_on()), (vec![id(2)], Some(2)));
 }
 
 #[test]

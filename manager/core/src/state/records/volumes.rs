@@ -22,7 +22,8 @@ pub struct VolumeRecord {
     pub status: Status,
     /// What it held when it was last observed. A copy that a writer has mounted since counts as data.
     pub contents: Contents,
-    /// Whether the node has reported it. Until then it is inferred from a task's assignment.
+    /// Whether the node has reported it. Until then it is inferred from a task's assignment. A failover clears it on the
+    /// former primary.
     pub is_observed: bool,
     /// Whether it is a host path that the user created.
     pub is_provided: bool,
