@@ -15,6 +15,7 @@ import time
 from pathlib import Path
 
 import databases
+from drbd import MOUNT, repeated_fsync
 from guest import DATA, Guest, concurrently, create_networks
 from pair import Pair, give_up
 
@@ -137,17 +138,12 @@ def the_standby_takes_over_when_the_primarys_disk_fails(pair):
     pair.rejoin()
 
 
-def a_flush_completes_although_the_link_breaks(pair):
-    """DRBD never completes an empty flush that is in flight when it freezes."""
-    guest = pair.primary.guest
-    flush = 'open F, "/dev/drbd0" or die; open G, ">/run/flushing"; F->sync while -e "/run/flushing"'
-    guest.sh(f"for _ in 1 2 3; do perl -MIO::Handle -e '{flush}' &>/dev/null & done")
-    guest.wait("test -e /run/flushing")
-    pair.ledger.wait_for_commits()
-    pair.standby.disconnect()
-    pair.primary.wait_until_frozen()
-    pair.primary.continue_alone()
-    guest.wait("rm -f /run/flushing; ! pgrep perl", timeout=60)
+def fsync_completes_although_the_link_breaks(pair):
+    with repeated_fsync(pair.primary.guest, f"{MOUNT}/probe"):
+        pair.ledger.wait_for_commits()
+        pair.standby.disconnect()
+        pair.primary.wait_until_frozen()
+        pair.primary.continue_alone()
     pair.rejoin()
 
 
@@ -195,7 +191,7 @@ SCENARIOS = [
     the_roles_switch_after_a_clean_stop,
     a_standby_whose_disk_failed_is_not_promoted,
     the_standby_takes_over_when_the_primarys_disk_fails,
-    a_flush_completes_although_the_link_breaks,
+    fsync_completes_although_the_link_breaks,
     the_databases_and_the_file_system_are_intact,
     a_primary_that_resumes_without_permission_loses_rows,
 ]

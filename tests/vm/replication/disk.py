@@ -26,6 +26,8 @@ class Disk:
         self.path = path
         # While this is set, every request fails with EIO.
         self.failing = False
+        # While this is locked, no request completes.
+        self.stall = threading.Lock()
         # The total over all power cuts.
         self.dropped_writes = 0
         self._undo_log = []
@@ -57,7 +59,8 @@ class Disk:
                 receive(connection, REQUEST.size)
             )
             payload = receive(connection, length) if command == WRITE else b""
-            error, data = 0, b""
+            with self.stall:
+                error, data = 0, b""
             if command == DISCONNECT:
                 return
             if self.failing:

@@ -1,5 +1,7 @@
 """One copy of a replicated volume: ext4 on DRBD on a loop device on a sparse image."""
 
+import contextlib
+
 from ext4 import debugfs
 from guest import DATA
 
@@ -17,6 +19,18 @@ NET_OPTIONS = (
     "--protocol=C --timeout=100 --ping-int=3 --ping-timeout=50 --connect-int=3 --ko-count=6 "
     "--max-buffers=8000 --socket-check-timeout=2 --cram-hmac-alg=sha256 --shared-secret=test"
 )
+
+
+@contextlib.contextmanager
+def repeated_fsync(guest, path):
+    """Fails if an fsync hangs. With barriers, each is an empty flush, which DRBD loses when it freezes."""
+    loop = f'open F, "{path}" or die; open G, ">/run/flushing"; F->sync while -e "/run/flushing"'
+    guest.sh(f"touch {path}; sync {path}")
+    guest.sh(f"for _ in 1 2 3; do perl -MIO::Handle -e '{loop}' &>/dev/null & done")
+    guest.wait("test -e /run/flushing")
+    guest.sh("renice 10 $(pgrep perl)")
+    yield
+    guest.wait("rm -f /run/flushing; ! pgrep perl", timeout=60)
 
 
 class Replica:
@@ -49,6 +63,7 @@ class Replica:
 
     def attach(self, fencing=FENCING):
         self.guest.sh(f"""
+            chattr -S {IMAGE}
             drbdsetup new-resource r0
             drbdsetup new-minor r0 0 0
             {DRBDMETA} apply-al
@@ -84,10 +99,14 @@ class Replica:
         self.guest.sh("sync /dev/loop0 /dev/loop1")
         return True
 
-    def promote(self):
+    def promote(self, write_through=True):
         assert self._is_up_to_date(), "--force would accept stale data"
         # Without dirsync, SQLite loses its last commit: it does not sync the deletion of its journal.
-        self.guest.sh(f"drbdsetup primary 0 --force=yes; mount -o noatime,dirsync /dev/drbd0 {MOUNT}")
+        options = "noatime,dirsync,noinit_itable"
+        if write_through:
+            self.guest.sh(f"chattr +S {IMAGE}; sync {IMAGE}")
+            options += ",barrier=0"
+        self.guest.sh(f"drbdsetup primary 0 --force=yes; mount -o {options} /dev/drbd0 {MOUNT}")
 
     def demote(self):
         self.guest.sh(f"umount {MOUNT}; drbdsetup secondary 0")

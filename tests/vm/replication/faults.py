@@ -4,6 +4,7 @@ import socket
 import time
 
 from cluster import GROUPS
+from drbd import repeated_fsync
 from guest import DATA, eventually
 from load import Load
 
@@ -87,8 +88,9 @@ def the_primary_loses_power(db):
 
 
 def the_standby_loses_power(db):
-    db.cluster.cut_power(db.standby)
-    db.load.wait_for_writes()
+    with repeated_fsync(db.primary, f"{DATA}/volumes/{VOLUME}/_data/probe"):
+        db.cluster.cut_power(db.standby)
+        db.load.wait_for_writes()
     db.cluster.wait_for_state(VOLUME, "degraded")
     eventually(check_degradation_is_reported, db)
     db.cluster.power_on(db.standby)
@@ -172,6 +174,18 @@ def the_primarys_disk_fails(db):
     repair_disk(db, db.primary)
 
 
+def the_primarys_disk_hangs(db):
+    with db.primary.disk.stall:
+        db.wait_for_failover()
+        eventually(db.check_problem, VOLUME)
+
+
+def the_standbys_disk_hangs(db):
+    with db.standby.disk.stall:
+        db.cluster.wait_for_state(VOLUME, "degraded")
+        db.load.wait_for_writes()
+
+
 def the_standbys_disk_fails(db):
     db.standby.disk.failing = True
     db.cluster.wait_for_state(VOLUME, "degraded")
@@ -181,6 +195,7 @@ def the_standbys_disk_fails(db):
 
 def the_primarys_disk_is_full(db):
     db.primary.sh(f"fallocate -l 100G {DATA}/filler || cat /dev/zero >>{DATA}/filler", check=False)
+    assert int(db.primary.sh(f"df -m --output=avail {DATA} | tail -1")) <= 1
     db.load.wait_for_writes()
     db.cluster.cut_power(db.standby)
     db.load.wait_for_writes()
@@ -337,6 +352,8 @@ ALL = [
     all_nodes_lose_power_and_the_standby_boots_first,
     the_primarys_disk_fails,
     the_standbys_disk_fails,
+    the_primarys_disk_hangs,
+    the_standbys_disk_hangs,
     the_primarys_disk_is_full,
     one_reachable_node_is_enough,
     a_snapshot_is_restored,

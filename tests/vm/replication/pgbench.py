@@ -40,7 +40,7 @@ def run(cluster):
         replica.attach()
         replica.connect()
     primary.format(SEED)
-    primary.promote()
+    primary.promote(write_through=False)
     measure("plain DRBD", first)
     first.sh("(shoal system check || true) | grep 'drbd0 does not belong'")
     primary.demote()

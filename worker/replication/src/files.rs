@@ -14,6 +14,7 @@ use replication_core::{
     group::{DIRECTORY, Group, GroupId, MOUNT_POINT},
     size::BYTES_MAX,
 };
+use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     fs::{self, DirBuilder, File},
@@ -51,7 +52,7 @@ pub(crate) fn groups(data_dir: &Path) -> Vec<GroupId> {
     recorded.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
 }
 
-fn root(data_dir: &Path) -> PathBuf {
+pub(crate) fn root(data_dir: &Path) -> PathBuf {
     data_dir.join("volumes").join(DIRECTORY)
 }
 
@@ -114,6 +115,19 @@ impl Files {
 
     pub fn flush(&self, copy: u64) -> io::Result<()> {
         sync(&self.image()).and_then(|()| sync(&self.metadata(copy))).map_err(cannot("flush the image"))
+    }
+
+    /// Sets whether each write to the image is durable when it completes. A primary's file system relies on that.
+    pub fn set_write_through(&self, is_on: bool) -> io::Result<()> {
+        let set = |image: File| {
+            let mut flags = ioctl_getflags(&image)?;
+            if flags.contains(IFlags::SYNC) != is_on {
+                flags.set(IFlags::SYNC, is_on);
+                ioctl_setflags(&image, flags)?;
+            }
+            Ok(())
+        };
+        File::open(self.image()).and_then(set).map_err(cannot("change the image's sync attribute"))
     }
 
     /// Deletes the directory, but nothing below the mount point.

@@ -32,6 +32,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// A new image is all zeros, so the inode tables and the journal need no initialization.
 const MKFS: &str = "mkfs.ext4 -q -F -b 4096 -i 8192 -I 256 -m 0 -J size=64 -E nodiscard,lazy_itable_init=1,lazy_journal_init=1";
+/// Barriers and the lazy initialization send empty flushes, which DRBD loses when it freezes. The primary's image needs no flush:
+/// see [`Files::set_write_through`].
+const MOUNT_OPTIONS: &str = "barrier=0,noinit_itable,errors=remount-ro";
 
 /// What the keeper is to do.
 #[derive(Serialize, Deserialize)]
@@ -99,9 +102,8 @@ impl Keeper {
         let (device, point) = (self.resource.path(), &self.point);
         if !is_mounted(point) {
             fs::create_dir_all(point).map_err(cannot(format!("create {}", point.display())))?;
-            let (flags, options) =
-                (MsFlags::MS_NOATIME | MsFlags::MS_DIRSYNC, "noinit_itable,errors=remount-ro");
-            let mount = || mount(Some(device.as_str()), point, Some("ext4"), flags, Some(options));
+            let flags = MsFlags::MS_NOATIME | MsFlags::MS_DIRSYNC;
+            let mount = || mount(Some(device.as_str()), point, Some("ext4"), flags, Some(MOUNT_OPTIONS));
             let mut mounted = mount();
             if mounted == Err(Errno::EINVAL) && !lock(&self.group).is_formatted {
                 tools::run(&format!("{MKFS} {device}"))?;

@@ -18,6 +18,11 @@ impl Node {
         replicator::has_groups(&self.config.data_dir)
     }
 
+    /// Checks that this node can store a copy. Blocks.
+    pub(crate) fn probe_replication(&self) -> Result<(), replicator::Unsupported> {
+        replicator::probe(&self.config.data_dir)
+    }
+
     /// Stops the replicator and its devices, if it runs. The copies stay on disk.
     pub(crate) async fn stop_replicator(&self) {
         let run_dir = self.config.run_dir.clone();

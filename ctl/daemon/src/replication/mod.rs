@@ -37,7 +37,7 @@ pub(crate) async fn run(node: Node, parts: Parts) {
         confirmed_probe = tokio::select! {
             probe = Box::pin(courier.run(&images)) => probe,
             // These only serve the courier, and are cancelled with it.
-            () = probe_support(demands.clone(), &probes) => return,
+            () = probe_support(&node, demands.clone(), &probes) => return,
             () = Box::pin(standby_images::run(&node, id, images.subscribe(), &errors)) => return,
         };
         node.release_standby_images(id, &BTreeSet::new()).await;
@@ -45,10 +45,16 @@ pub(crate) async fn run(node: Node, parts: Parts) {
 }
 
 /// Probes now, after each demand, and periodically.
-async fn probe_support(mut demands: watch::Receiver<u64>, results: &watch::Sender<Option<Probe>>) {
+async fn probe_support(
+    node: &Node,
+    mut demands: watch::Receiver<u64>,
+    results: &watch::Sender<Option<Probe>>,
+) {
     loop {
         let id = *demands.borrow_and_update();
-        let probed = spawn_blocking(|| replicator::probe().err().map(|cause| cause.to_string())).await;
+        let node = node.clone();
+        let probed =
+            spawn_blocking(move || node.probe_replication().err().map(|cause| cause.to_string())).await;
         let unsupported = probed.unwrap_or_else(|error| Some(format!("cannot check for DRBD: {error}")));
         publish(results, Some(Probe { id, unsupported }));
         if let Ok(Err(_)) = timeout(PROBE_INTERVAL, demands.changed()).await {

@@ -11,6 +11,7 @@ use preflight::{Check, Options, State};
 use proto::model::{Problems, data_path::DATA_PATH_PORT};
 use proto::wire::{InfoRequest, ListNodesRequest, Role};
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -57,7 +58,7 @@ pub async fn run(session: &Session, args: CheckArgs) -> Result<(), CliError> {
         wireguard_port: args.wireguard_port.or(membership.wireguard_port),
     };
     let mut checks = preflight::run(&options).await;
-    checks.push(replication());
+    checks.push(replication(&options.data_dir));
     match args.format.as_deref() {
         None => session.printer.data(preflight::table(&checks))?,
         format => inspection::print(session, &checks, format)?,
@@ -66,8 +67,8 @@ pub async fn run(session: &Session, args: CheckArgs) -> Result<(), CliError> {
 }
 
 /// Reports whether the host can hold replicated volumes. They are optional, so this never warns.
-fn replication() -> Check {
-    let found = match replicator::probe() {
+fn replication(data_dir: &Path) -> Check {
+    let found = match replicator::probe(data_dir) {
         Ok(()) => "available".to_owned(),
         Err(cause) => format!("optional, and not available: {cause}"),
     };

@@ -76,7 +76,7 @@ impl Resource {
     }
 
     pub fn create_metadata(self, metadata: &Path) -> io::Result<()> {
-        load_module()?;
+        load_module(metadata)?;
         self.meta(&Loop::open(metadata)?, "create-md")
     }
 
@@ -137,7 +137,7 @@ impl Resource {
     }
 
     fn attach_with(self, image: &Path, metadata: &Path, fencing: &str) -> io::Result<()> {
-        load_module()?;
+        load_module(metadata)?;
         let (image, metadata) = (Loop::open(image)?, Loop::open(metadata)?);
         // A primary without a disk has no fencing, and would acknowledge pending writes when it loses the link.
         run(&format!("drbdsetup new-resource {} --on-no-data-accessible=suspend-io", self.name()))?;
@@ -174,8 +174,8 @@ pub(crate) fn remove_firewall() {
     let _ = run("nft delete table ip shoal-replication");
 }
 
-fn load_module() -> io::Result<()> {
-    probe::probe().map_err(io::Error::other)?;
+fn load_module(file: &Path) -> io::Result<()> {
+    probe::probe_path(file).map_err(io::Error::other)?;
     if !Path::new("/proc/drbd").exists() {
         run("modprobe drbd")?;
     }

@@ -84,16 +84,23 @@ impl Driver {
                 self.upkeep.image_bytes = 0;
                 self.files.create(resource, copy, self.record.group.device_bytes)
             }
-            Step::Attach => resource.attach(&image, &metadata),
+            Step::Attach => {
+                // A sync would wait for the disk at each block. A demotion leaves the attribute, because its disk may hang.
+                self.files.set_write_through(false)?;
+                resource.attach(&image, &metadata)
+            }
             Step::Down => resource.down(),
             Step::Connect => self.connect(replica),
             Step::Disconnect => resource.disconnect(),
-            // A second flush could succeed without the lost writes.
-            Step::Flush => self.files.flush(copy).inspect_err(|_| drop(resource.detach())),
-            Step::Promote if replica.device.disk == Disk::Consistent => {
-                resource.reattach_unfenced(&image, &metadata).and_then(|()| resource.promote())
+            Step::Flush => self.flush(copy),
+            Step::Promote => {
+                self.files.set_write_through(true)?;
+                self.flush(copy)?;
+                if replica.device.disk == Disk::Consistent {
+                    resource.reattach_unfenced(&image, &metadata)?;
+                }
+                resource.promote()
             }
-            Step::Promote => resource.promote(),
             Step::Resume => resource.resume(),
             Step::Abort => {
                 warn!("the device is frozen and may not resume; killing its containers");
@@ -106,6 +113,11 @@ impl Driver {
             }
             Step::Demote => resource.demote(),
         }
+    }
+
+    fn flush(&self, copy: u64) -> io::Result<()> {
+        // A second flush could succeed without the lost writes.
+        self.files.flush(copy).inspect_err(|_| drop(self.resource.detach()))
     }
 
     fn connect(&mut self, replica: &Replica) -> io::Result<()> {
