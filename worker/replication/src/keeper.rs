@@ -4,7 +4,7 @@
 
 use crate::{
     OpenVolumes,
-    drbd::{Resource, status::Connection},
+    drbd::{MAJOR, Resource, status::Connection},
     files::Files,
     lock,
     tools::{self, cannot, command, if_found, output},
@@ -12,10 +12,11 @@ use crate::{
 use nix::{
     errno::Errno,
     mount::{MntFlags, MsFlags, mount, umount2},
-    sys::statvfs::statvfs,
+    sys::statvfs::{fstatvfs, statvfs},
     unistd::syncfs,
 };
 use replication_core::{group::Group, messages::FilesReport, size::wanted_bytes};
+use rustix::fs::{ext4_ioc_resize_fs, major};
 use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, File},
@@ -147,10 +148,20 @@ impl Keeper {
         }
         let size = resource.size_bytes()?;
         if size > *file_system_bytes {
-            tools::run(&format!("resize2fs {}", resource.path()))?;
+            self.resize_file_system(size)
+                .map_err(cannot(format!("grow the file system on {}", resource.path())))?;
             *file_system_bytes = size;
         }
         Ok(())
+    }
+
+    /// Does not use `resize2fs`, which sends the device an empty flush.
+    fn resize_file_system(&self, bytes: u64) -> io::Result<()> {
+        let root = File::open(&self.point)?;
+        if major(root.metadata()?.dev()) != MAJOR {
+            return Err(io::Error::other("it is not mounted"));
+        }
+        Ok(ext4_ioc_resize_fs(&root, bytes / fstatvfs(&root)?.fragment_size())?)
     }
 
     fn measure(&self, size: u64) -> io::Result<()> {

@@ -24,6 +24,7 @@ impl Timer {
 #[derive(Default)]
 pub(crate) struct Observer {
     was_established: bool,
+    is_stalled: bool,
     completed: u64,
     frozen: Timer,
     disconnected: Timer,
@@ -45,13 +46,16 @@ impl Observer {
     pub fn observe(&mut self, status: &Status, has_relay: bool, now: Instant) -> Observation {
         let link = self.link(status, has_relay, now);
         let is_unchanged = std::mem::replace(&mut self.completed, status.completed) == status.completed;
-        let is_waiting = status.is_busy && is_unchanged && (link == Link::Mirrored || !status.is_primary);
+        // A stalled primary closes its link.
+        let is_watched = link == Link::Mirrored || !status.is_primary || self.is_stalled;
+        self.is_stalled =
+            self.stalled.update(status.is_busy && is_unchanged && is_watched, now) >= STALL_TIMEOUT;
         let Status { disk, is_primary, is_frozen, .. } = *status;
         Observation {
             device: Device { copy: None, disk, link, is_primary, is_frozen },
             frozen_for: self.frozen.update(is_frozen, now),
             disconnected_for: self.disconnected.update(link == Link::Off, now),
-            is_stalled: self.stalled.update(is_waiting, now) >= STALL_TIMEOUT,
+            is_stalled: self.is_stalled,
         }
     }
 
@@ -113,5 +117,12 @@ mod tests {
         let is_stalled =
             |connection| observe([Status { is_busy: true, ..status(connection) }; 3])[2].is_stalled;
         assert_eq!([Connected, Syncing, StandAlone].map(is_stalled), [true, false, false]);
+    }
+
+    #[test]
+    fn a_stall_outlasts_the_link_and_ends_with_a_completion() {
+        let busy = |(connection, completed)| Status { is_busy: true, completed, ..status(connection) };
+        let history = [(Connected, 0), (Connected, 0), (Connected, 0), (Down, 0), (Down, 1)];
+        assert_eq!(observe(history.map(busy)).map(|it| it.is_stalled), [false, false, true, true, false]);
     }
 }

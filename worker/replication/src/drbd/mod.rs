@@ -114,7 +114,16 @@ impl Resource {
         self.setup("resume-io", "")
     }
 
+    /// Fails on a primary whose disk has requests in flight: the kernel would panic when one of them completes.
     pub fn detach(self) -> io::Result<()> {
+        if self.status()?.is_primary {
+            for disk in fs::read_dir(format!("/sys/block/drbd{}/slaves", self.minor))? {
+                let counts = fs::read_to_string(disk?.path().join("inflight"))?;
+                if counts.split_whitespace().any(|count| count != "0") {
+                    return Err(io::Error::other("its disk has pending requests: check the kernel's log"));
+                }
+            }
+        }
         self.setup("detach", "--force=yes")
     }
 

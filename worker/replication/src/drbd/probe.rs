@@ -9,11 +9,10 @@ use std::{
 };
 
 /// The programs that replication runs, each with its package.
-const PROGRAMS: [(&str, &str); 6] = [
+const PROGRAMS: [(&str, &str); 5] = [
     ("drbdsetup", "drbd-utils"),
     ("drbdmeta", "drbd-utils"),
     ("mkfs.ext4", "e2fsprogs"),
-    ("resize2fs", "e2fsprogs"),
     ("losetup", "util-linux"),
     ("fsfreeze", "util-linux"),
 ];
@@ -46,7 +45,7 @@ pub enum Unsupported {
     Namespace,
     /// The kernel's loop devices ignore a file's sync attribute, so a power cut would lose writes.
     #[error(
-        "Linux {0} is older than 6.0: install a newer kernel, such as linux-generic-hwe-22.04 on Ubuntu 22.04"
+        "Linux {0} is older than 6.1: install a newer kernel, such as linux-generic-hwe-22.04 on Ubuntu 22.04"
     )]
     Kernel(String),
     /// The file system is not known to honor that attribute.
@@ -76,10 +75,8 @@ pub(super) fn probe_path(path: &Path) -> Result<(), Unsupported> {
 }
 
 fn check_kernel(release: &str) -> Result<(), Unsupported> {
-    match release.split('.').next().map(str::parse::<u32>) {
-        Some(Ok(6..)) => Ok(()),
-        _ => Err(Unsupported::Kernel(release.to_owned())),
-    }
+    let version = release.split(['.', '-']).map_while(|number| number.parse::<u32>().ok());
+    if version.ge([6, 1]) { Ok(()) } else { Err(Unsupported::Kernel(release.to_owned())) }
 }
 
 fn check_file_system(path: &Path) -> Result<(), Unsupported> {
@@ -105,7 +102,7 @@ mod tests {
 
     #[test]
     fn systems_without_write_through_images_are_rejected() {
-        let releases = ["6.1.0-41-amd64", "10.0", "5.15.0-91-generic", ""];
+        let releases = ["6.1.0-41-amd64", "10.0", "5.15.0-91-generic", "6.0.7"];
         assert_eq!(releases.map(|release| check_kernel(release).is_ok()), [true, true, false, false]);
         assert_eq!(
             check_file_system(Path::new("/proc/no/data")),

@@ -17,6 +17,8 @@ pub(crate) struct Status {
     pub is_busy: bool,
     /// Changes whenever such a request completes.
     pub completed: u64,
+    /// Whether a flush has failed. DRBD then stops flushing, but keeps the disk.
+    pub skips_flushes: bool,
     pub synced_percent: Option<u8>,
 }
 
@@ -56,6 +58,7 @@ fn parse(text: &str) -> BTreeMap<u32, Status> {
                 "cs" => status.connection = connection(value),
                 "ro" => status.is_primary = own == "Primary",
                 "ds" => (status.disk, status.peer_disk) = (disk(own), disk(peer)),
+                "wo" => status.skips_flushes = value != "f",
                 "lo" => status.is_busy = value != "0",
                 "dw" | "dr" => status.completed = status.completed.wrapping_add(value.parse().unwrap_or(0)),
                 _ => {}
@@ -125,6 +128,11 @@ mod tests {
             parse(SAMPLE),
             [(0, diskless), (7000, syncing), (7001, Status { is_frozen: true, ..primary })].into()
         );
+    }
+
+    #[test]
+    fn a_failed_flush_shows_in_the_write_ordering() {
+        assert!(parse(&SAMPLE.replace("wo:f", "wo:d"))[&7000].skips_flushes);
     }
 
     #[test]

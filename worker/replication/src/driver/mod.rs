@@ -35,6 +35,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const BUSY_INTERVAL: Duration = Duration::from_millis(20);
 /// The delays after failures. The longest is shorter than the time for which the peer waits for a connection.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(15));
+const STALLED: &str = "its disk does not respond: check the kernel's log";
 
 /// What all drivers share.
 pub(crate) struct Context {
@@ -191,8 +192,17 @@ impl Driver {
         let status = self.resource.status()?;
         let has_relay = self.link.relay.as_ref().is_some_and(Relay::is_open);
         let observation = self.observer.observe(&status, has_relay, Instant::now());
-        if observation.is_stalled && status.disk != Disk::Failed {
-            warn!("the disk does not respond; detaching it");
+        if observation.is_stalled && status.is_primary && status.disk != Disk::Failed {
+            // Its disk cannot be detached. Without a link and a claim, it is replaced like a partitioned primary.
+            self.link.relay.iter().for_each(Relay::close);
+            self.mount.kill_users()?;
+            return Err(io::Error::other(STALLED));
+        }
+        if (observation.is_stalled || status.skips_flushes)
+            && !status.is_primary
+            && status.disk != Disk::Failed
+        {
+            warn!("the disk does not respond, or cannot flush; detaching it");
             return self.resource.detach().map(|()| Some(Duration::ZERO));
         }
         let replica = self.replica(&observation)?;
@@ -208,8 +218,7 @@ impl Driver {
         if replica.needs_uuids() && self.uuids.is_none() {
             self.uuids = Some(self.resource.uuids()?);
         }
-        let stall =
-            observation.is_stalled.then(|| "its disk does not respond: check the kernel's log".to_owned());
+        let stall = observation.is_stalled.then(|| STALLED.to_owned());
         self.publish(
             replica.status(self.uuids),
             status.synced_percent,
