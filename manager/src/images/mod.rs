@@ -15,7 +15,7 @@ use manager_core::{
     state::{State, records::catalog::ImageName},
 };
 use pki::{Credentials, Peer};
-use proto::{model::NodeId, wire::blobs_client::BlobsClient};
+use proto::{content_digest::ContentDigest, model::NodeId, wire::blobs_client::BlobsClient};
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
@@ -48,8 +48,8 @@ struct Shared {
 struct Hints {
     tracker: Tracker,
     ports: BTreeMap<NodeId, u16>,
-    /// The nodes that have been asked to replicate blobs, and may therefore read them.
-    replicating: BTreeSet<NodeId>,
+    /// The blobs that each node has been asked to replicate, and may therefore read.
+    replicating: BTreeMap<NodeId, BTreeSet<ContentDigest>>,
     /// The repositories that nodes may read for tasks that are about to move there.
     prefetches: Vec<Weak<(NodeId, String)>>,
     /// The nodes whose last replication request succeeded.
@@ -71,7 +71,7 @@ impl Images {
         let hints = Hints {
             tracker: Tracker::new(getrandom::u32().unwrap_or_default()),
             ports: BTreeMap::new(),
-            replicating: BTreeSet::new(),
+            replicating: BTreeMap::new(),
             prefetches: Vec::new(),
             responsive: BTreeSet::new(),
             channels: BTreeMap::new(),

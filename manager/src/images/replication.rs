@@ -73,6 +73,7 @@ pub(crate) async fn run(images: &Images) {
     let mut rounds = FuturesUnordered::new();
     let mut next_collection = Instant::now();
     images.hints().responsive.clear();
+    images.hints().replicating.clear();
     loop {
         if Instant::now() >= next_collection {
             next_collection = Instant::now() + RETRY_DELAY;
@@ -93,13 +94,13 @@ pub(crate) async fn run(images: &Images) {
             let fetches = !plan.fetch.is_empty() && is_past(node.next_fetch);
             if !node.is_busy && (audits || fetches || !plan.release.is_empty()) {
                 node.is_busy = true;
+                let blobs = plan.fetch.iter().map(|(digest, _)| digest.clone()).collect();
+                images.hints().replicating.insert(id, blobs);
                 rounds.push(futures::future::Either::Right(async move {
                     (Some(id), sync(images, id, plan, audits).await)
                 }));
             }
         }
-        images.hints().replicating =
-            nodes.iter().filter(|(_, node)| node.is_busy).map(|(id, _)| *id).collect::<BTreeSet<_>>();
         let is_empty = store.latest().catalog().is_empty() && !nodes.values().any(|node| node.has_garbage);
         tokio::select! {
             Some((id, result)) = rounds.next() => match id {
@@ -135,6 +136,7 @@ fn plans(
 fn record(images: &Images, id: NodeId, node: &mut Progress, result: Result<Synced, Status>) {
     let retry_at = Instant::now() + RETRY_DELAY;
     node.is_busy = false;
+    images.hints().replicating.remove(&id);
     match result {
         Ok(synced) => {
             if let Some(has_garbage) = synced.has_garbage {

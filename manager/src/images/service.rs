@@ -66,7 +66,8 @@ impl DistributionService {
             );
         }
         let is_allowed = if repository.is_empty() {
-            access::is_manager(state, node) || self.0.hints().replicating.contains(&node)
+            access::is_manager(state, node)
+                || self.0.hints().replicating.get(&node).is_some_and(|blobs| blobs.contains(digest))
         } else {
             self.0.may_read(state, node, repository) && state.catalog().blob_in(repository, digest).is_some()
         };

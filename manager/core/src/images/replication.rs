@@ -1,11 +1,15 @@
 //! Placement of the catalog's blobs.
 //!
 //! The same three nodes store all of them. Managers come first: every node can connect to them, and they are trusted with all
-//! images anyway. A node that is down is replaced at once, and surplus copies are released when it is back.
+//! images anyway. A node that is down is replaced at once, and surplus copies are released when it is back. Both nodes of a
+//! replicated volume also store the project files of its services.
 
-use crate::state::{
-    State,
-    records::catalog::{Blob, REPLICAS},
+use crate::{
+    replication::project_archives,
+    state::{
+        State,
+        records::catalog::{Blob, REPLICAS},
+    },
 };
 use proto::{
     content_digest::ContentDigest,
@@ -47,16 +51,19 @@ pub fn targets(state: &State, unavailable: &BTreeSet<NodeId>) -> Vec<NodeId> {
     ranked.into_iter().take(REPLICAS).map(|(.., node)| node).collect()
 }
 
-/// Plans the replica stores of the targets, and of all other usable nodes that may still have blobs.
+/// Plans the replica stores of the targets, and of all other usable nodes that need blobs or may still have some.
 pub fn plan(state: &State, unavailable: &BTreeSet<NodeId>) -> BTreeMap<NodeId, NodePlan> {
     let catalog = state.catalog();
     let targets = if catalog.blobs.is_empty() { Vec::new() } else { targets(state, unavailable) };
-    let stores = catalog.stores.iter().filter(|node| is_up(state, **node) && !unavailable.contains(*node));
+    let archives = project_archives(state);
+    let stores = catalog.stores.iter().chain(archives.keys());
+    let stores = stores.filter(|node| is_up(state, **node) && !unavailable.contains(*node));
     let mut plans: BTreeMap<_, _> = stores.chain(&targets).map(|node| (*node, NodePlan::default())).collect();
     for (digest, blob) in &catalog.blobs {
         let is_complete = targets.iter().filter(|node| blob.replicas.contains(*node)).count() == REPLICAS;
         for (node, plan) in &mut plans {
-            let is_target = targets.contains(node);
+            let is_target =
+                targets.contains(node) || archives.get(node).is_some_and(|it| it.contains(digest));
             if blob.replicas.contains(node) {
                 plan.held.push(digest.clone());
                 plan.release.extend((is_complete && !is_target).then(|| digest.clone()));

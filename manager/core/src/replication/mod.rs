@@ -37,12 +37,20 @@ use crate::{
     state::{
         State, Transaction,
         invariants::replication::is_restored,
-        records::{backups::BackupChange, replication::ReplicationChange},
+        records::{
+            backups::BackupChange,
+            catalog::Target,
+            project_archives::{sent_with, used_by},
+            replication::ReplicationChange,
+        },
     },
 };
-use proto::model::{NodeId, Service};
+use proto::{
+    content_digest::ContentDigest,
+    model::{NodeId, Service},
+};
 use replication_core::group::Group;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns whether a group exists, or a policy or the default is on.
 pub fn is_used(state: &State) -> bool {
@@ -58,7 +66,7 @@ pub fn groups_on(state: &State, node: NodeId) -> Vec<&Group> {
     groups.filter(|it| it.pair.member(node).is_some() || it.former.contains_key(&node)).collect()
 }
 
-/// Returns the services whose images and project files a node needs as a standby, or until their tasks follow its promotion.
+/// Returns the services whose images a node needs as a standby, or until their tasks follow its promotion.
 pub fn standby_services(state: &State, node: NodeId) -> Vec<&Service> {
     let mut names = BTreeSet::new();
     for group in state.backups().replication.groups.values() {
@@ -69,6 +77,21 @@ pub fn standby_services(state: &State, node: NodeId) -> Vec<&Service> {
         }
     }
     names.into_iter().filter_map(|name| state.service_named(name)).map(|service| &**service).collect()
+}
+
+/// Returns the archives of project files that each member of a group stores for a failover.
+pub(crate) fn project_archives(state: &State) -> BTreeMap<NodeId, BTreeSet<ContentDigest>> {
+    let mut archives = BTreeMap::<_, BTreeSet<_>>::new();
+    for group in state.backups().replication.groups.values() {
+        let slots = group.volumes.keys().flat_map(|name| mounters(state, name, group.pair.primary.node));
+        for name in slots.flat_map(|it| used_by(it.spec).chain(sent_with(it.spec))) {
+            let Target::Digest(digest) = name.target else { continue };
+            for member in group.pair.members() {
+                archives.entry(member.node).or_default().insert(digest.clone());
+            }
+        }
+    }
+    archives
 }
 
 fn transaction(changes: impl IntoIterator<Item = ReplicationChange>) -> Transaction {

@@ -2,12 +2,17 @@
 
 use super::*;
 use crate::{
-    state::{Change, records::volumes::Contents},
+    images,
+    state::{
+        Change,
+        records::{catalog_change::CatalogChange, volumes::Contents},
+    },
     volumes::{self, Observation, VolumeError},
 };
 use proto::model::{
     ExitStatus, MountKind, RestartCondition, SlotKey, TaskStatus, VolumeOptions,
     anonymous_volumes::{FROM_IMAGE, KEPT_LABEL, in_first_slot, source},
+    project_files::DIGEST_LABEL,
 };
 use replication_core::group::Disposal;
 
@@ -223,4 +228,25 @@ fn one_node_cannot_invent_a_group_after_a_restore() {
     cluster.reports = [(id(2), other.reports[&id(2)].clone())].into();
     cluster.restore(cluster.harness.state.clone());
     assert_eq!(cluster.group(), None);
+}
+
+#[test]
+fn a_standby_stores_project_files_until_replication_ends() {
+    let [own, other] = ["own", "other"].map(images::testing::digest);
+    let labels = [(DIGEST_LABEL.to_owned(), own.to_string())].into();
+    let files = MountKind::Volume { name: None, options: VolumeOptions { labels, ..Default::default() } };
+    let mut cluster = Cluster::replicated(db().mount(files));
+    let store = |cluster: &mut Cluster, changes| {
+        cluster.harness.apply(&Transaction::of_catalog(changes, cluster.harness.now));
+        images::replication::plan(&cluster.harness.state, &BTreeSet::new())
+    };
+    let added = [&own, &other].map(|digest| images::project_files::add("shop", digest, 1, id(4)));
+    let plans = store(&mut cluster, added.concat());
+    assert_eq!((&plans[&id(2)].fetch, plans.get(&id(3))), (&vec![(own.clone(), 1)], None));
+
+    let fetched = [2, 5, 6].map(|node| CatalogChange::AddReplica { node: id(node), digest: own.clone() });
+    assert_eq!(store(&mut cluster, fetched.into())[&id(2)].release, []);
+    cluster.set(DATA, false).unwrap();
+    let plans = images::replication::plan(&cluster.harness.state, &BTreeSet::new());
+    assert_eq!(plans[&id(2)].release, [own]);
 }
