@@ -64,9 +64,9 @@ install_restic() {
   fi
 }
 
-# The packages only suggest drbd-utils, because Debian's recommends a mail server.
+# The Debian package only suggests drbd-utils, because Debian's recommends a mail server.
 install_drbd() {
-  if has drbdsetup && has resize2fs; then return; fi
+  if has drbdsetup && has mkfs.ext4; then return; fi
   if has apt-get; then
     apt_get install -y --no-install-recommends drbd-utils e2fsprogs
   elif has dnf; then

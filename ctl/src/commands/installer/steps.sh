@@ -189,7 +189,7 @@ install_restic() {
 }
 
 install_drbd() {
-  if has drbdsetup && has resize2fs; then return; fi
+  if has drbdsetup && has mkfs.ext4; then return; fi
   install_packages drbd-utils e2fsprogs
 }
 
