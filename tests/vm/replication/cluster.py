@@ -9,13 +9,15 @@ import os
 import shlex
 import shutil
 import subprocess
+from pathlib import Path
 
-from guest import DATA, LAUNCHER, NETWORKS, Guest, concurrently, eventually, run
+from guest import DATA, LAUNCHER, NETWORKS, TIMEOUT, Guest, concurrently, eventually, run
 
 DAEMON = "daemon --disk-pressure-threshold 100 --log-level info,openraft=error"
 MORTAL = ["setpriv", "--pdeathsig", "KILL"]
 HIDE_DIRECTORY = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none "$0" && exec "$@"']
 CURL = ["curl", "-fsS", "--noproxy", "*"]
+UNITS = Path(__file__).resolve().parents[3] / "deploy/systemd"
 GROUPS = f"{DATA}/volumes/.replicated"
 # Seconds. Unpacking an image or converting a volume takes minutes under emulation.
 COMMAND_TIMEOUT = 1200
@@ -100,7 +102,7 @@ class Cluster:
         self.laptop = scratch / "laptop"
         self.laptop.mkdir()
         extra = scratch / "extra"
-        extra.mkdir()
+        shutil.copytree(UNITS, extra)
         run("strip", "-o", extra / "shoal", binary)
         self.guests = [Guest(number, work, scratch, 2048, extra, "12G") for number in (1, 2)]
         self.environment = {"PATH": os.environ["PATH"], "HOME": str(scratch)}
@@ -160,12 +162,36 @@ class Cluster:
         concurrently(*(lambda guest=guest: self.start_daemon(guest) for guest in guests))
 
     def start_daemon(self, guest, program="shoal"):
-        """Its log goes to the host, where it survives a power cut."""
-        script = f"echo $$ >/run/daemon.pid; exec {program} {DAEMON} </dev/null"
+        self._spawn_logged(guest, f"echo $$ >/run/daemon.pid; exec {program} {DAEMON} </dev/null")
+        guest.wait("test -S /run/shoal/shoal.sock")
+
+    def switch_to_systemd(self, guest):
+        """Runs the node by the packages' units, and beside udev, until its next boot."""
+        self.stop_daemon(guest)
+        guest.sh(f"""
+            shoal daemon --stop-containers
+            ln -s /extra/shoal /usr/bin/shoal
+            cp /extra/*.service /etc/systemd/system
+            sed -i 's|^ExecStart=.*|ExecStart=/usr/bin/shoal {DAEMON}|' /etc/systemd/system/shoal.service
+            kill -USR1 1
+        """)
+        guest.wait("systemctl is-active basic.target systemd-udevd && udevadm settle")
+        self._spawn_logged(guest, "exec journalctl --follow --output cat")
+        guest.sh("systemctl start shoal")
+
+    def shut_down(self, guest):
+        """Fails unless systemd powers the guest off, with its data directory unmounted."""
+        guest.sh("systemctl poweroff", check=False)
+        guest.qemu.wait(TIMEOUT)
+        self.cut_power(guest)
+        superblock = subprocess.check_output(["dumpe2fs", "-h", guest.disk.path], stderr=subprocess.DEVNULL)
+        assert b"needs_recovery" not in superblock
+
+    def _spawn_logged(self, guest, script):
+        """Its output goes to the host, where it survives a power cut."""
         with guest.spawn(script) as output, self.log(guest.name) as log:
             output.settimeout(None)
             LAUNCHER.submit(subprocess.Popen, [*MORTAL, "cat"], stdin=output, stdout=log).result()
-        guest.wait("test -S /run/shoal/shoal.sock")
 
     def stop_daemon(self, guest, signal="TERM"):
         guest.sh(f"kill -{signal} $(</run/daemon.pid)")

@@ -18,7 +18,7 @@ services:
     entrypoint: [busybox, sh, -c, 'echo started >>/data/starts; exec "$$@"', sh]
     command: [busybox, nc, -ll, -p, "7000", -e, sqlite3, -bail, -cmd, .timeout 9000, /data/db]
     ports: ["7000:7000"]
-    volumes: ["data:/data", "./files:/files"]
+    volumes: ["data:/data", "./files:/files", "./settings:/settings:ro"]
 volumes:
   data: {x-replication: true}
 """
@@ -52,6 +52,7 @@ class Database:
         project = self.cluster.scratch / stack
         project.mkdir(exist_ok=True)
         (project / "compose.yaml").write_text(text)
+        (project / "settings").write_text("from-the-project\n")
         self.shoal(f"stack deploy {stack}", cwd=project)
 
     def check(self):
@@ -64,8 +65,10 @@ class Database:
     def check_rows(self):
         acknowledged = set(self.load.acknowledged)
         select = "sqlite3 -cmd '.timeout 60000' /data/db 'pragma integrity_check; select id from rows'"
-        note, integrity, *rows = eventually(self.run, f"busybox cat /files/note; {select}").split()
-        assert (note, integrity, acknowledged - set(map(int, rows))) == ("kept", "ok", set())
+        output = eventually(self.run, f"busybox cat /files/note /settings; {select}").split()
+        assert output[:3] == ["kept", "from-the-project", "ok"], output[:3]
+        lost = acknowledged - set(map(int, output[3:]))
+        assert not lost, f"lost rows: {lost}"
 
     def check_problem(self, text):
         assert text in self.shoal("status", status=1)
@@ -79,6 +82,10 @@ class Database:
     def wait_for_failover(self):
         self.standby.wait("grep ro:Primary/ /proc/drbd")
         self.load.wait_for_writes()
+
+
+def the_standby_has_the_project_files(db):
+    db.standby.wait(f"grep -r from-the-project {DATA}/replicas")
 
 
 def the_primary_loses_power(db):
@@ -147,12 +154,29 @@ def writes_continue_without_quorum(db):
         manager.power_on()
 
 
+def promote_under_systemd(db):
+    db.cluster.switch_to_systemd(db.standby)
+    db.check()
+    a_drain_switches_over(db)
+    db.check()
+
+
+def the_primary_restarts_its_unit_and_shuts_down(db):
+    promote_under_systemd(db)
+    task = db.task()
+    db.primary.sh("systemctl restart shoal")
+    db.check()
+    assert db.task() == task
+    db.cluster.shut_down(db.primary)
+    db.wait_for_failover()
+    db.cluster.power_on(db.primary)
+
+
 def the_primary_shuts_down_while_it_is_frozen(db):
-    db.cluster.stop_daemon(db.primary)
+    promote_under_systemd(db)
     db.primary.link_down()
     db.primary.wait("grep ' s[-a-z]\\{5\\}$' /proc/drbd")
-    db.primary.sh("shoal daemon --stop-containers; ! grep cs: /proc/drbd")
-    db.cluster.cut_power(db.primary)
+    db.cluster.shut_down(db.primary)
     db.primary.link_up()
     db.wait_for_failover()
     db.cluster.power_on(db.primary)
@@ -338,7 +362,7 @@ def it_is_turned_off_and_on_with_a_power_cut(db):
     db.cluster.power_on(db.primary)
 
 
-SHORT = [the_primary_loses_power]
+SHORT = [the_standby_has_the_project_files, the_primary_loses_power]
 ALL = [
     *SHORT,
     the_standby_loses_power,
@@ -348,6 +372,7 @@ ALL = [
     the_primary_cannot_send,
     the_daemon_dies_beside_its_task,
     writes_continue_without_quorum,
+    the_primary_restarts_its_unit_and_shuts_down,
     the_primary_shuts_down_while_it_is_frozen,
     all_nodes_lose_power_and_the_standby_boots_first,
     the_primarys_disk_fails,
