@@ -1,22 +1,9 @@
 //! `--network` of a standalone container: `front`, or `name=front,alias=www,ip=10.0.9.5`.
 
 use super::csv;
-use proto::{
-    model::{Alias, MacAddress},
-    wire::EndpointOptions,
-};
+use docker_core::container::builder::Endpoint;
+use proto::model::{Alias, MacAddress};
 use std::net::{Ipv4Addr, Ipv6Addr};
-
-/// A network, and the container's settings in it.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct Endpoint {
-    /// The network's name or ID, or a mode such as `host` or `container:NAME`.
-    pub network: String,
-    /// The container's DNS aliases.
-    pub aliases: Vec<String>,
-    /// Its addresses and links.
-    pub options: EndpointOptions,
-}
 
 /// Parses the short or the long form.
 pub fn parse(text: &str) -> Result<Endpoint, String> {
@@ -78,6 +65,7 @@ mod tests {
     use crate::parse::text_tests::{given, line};
     use proptest::prelude::*;
     use proto::testing::near;
+    use proto::wire::EndpointOptions;
 
     const LONG: &str = "name=front,alias=www,ip=10.0.9.5,ip6=fd00:9:0::5,mac-address=02:42:0a:00:09:05";
 

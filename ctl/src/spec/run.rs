@@ -8,17 +8,14 @@ use crate::{
     },
     parse::{bind, entrypoint, publish, standalone, tmpfs},
 };
-use docker_core::container::create::stop_timeout_ms;
+use docker_core::container::builder::{Draft, DraftError, Namespace, is_standalone_mode};
 use proto::{
     error_detail,
     model::{
         Name, Problems,
         field_path::{self as field, Field},
     },
-    wire::{
-        CgroupOptions, ContainerOptions, ContainerSpec, ContainerStdin, CreateContainerRequest, ServiceSpec,
-        TaskSpec, container_restart_policy::Condition,
-    },
+    wire::{ContainerOptions, ContainerSpec, ContainerStdin, CreateContainerRequest, ServiceSpec, TaskSpec},
 };
 use std::path::Path;
 use tonic::Status;
@@ -56,11 +53,9 @@ pub fn create_container(
     let mut options = container_options(args, &mut problems);
     let mut service = as_service(args, surroundings, &mut problems);
     let namespaces = &mut service.task.container.confinement;
-    options.pid_container = take_container("--pid", &mut namespaces.pid, &mut problems);
-    options.ipc_container = take_container("--ipc", &mut namespaces.ipc, &mut problems);
-    // Every private IPC namespace can be joined.
-    namespaces.ipc.take_if(|mode| mode.as_str() == "shareable");
-
+    // The validation of a service would reject these.
+    let pid = namespaces.pid.take_if(|mode| is_standalone_mode(Namespace::Pid, mode));
+    let ipc = namespaces.ipc.take_if(|mode| is_standalone_mode(Namespace::Ipc, mode));
     let created = service_spec(&service, surroundings, &mut problems);
     let is_valid = created.is_some();
     let mut spec = created.unwrap_or_default();
@@ -70,27 +65,43 @@ pub fn create_container(
     spec.ports = each(&mut problems, "--publish", &args.network.publish, port).concat();
     let task = spec.task.get_or_insert_default();
     set_resources(args, task, &mut options, &mut problems);
-    let endpoints = endpoints::apply(&args.network, task, &mut options, &mut problems);
+    let endpoints = endpoints::parse(&args.network, &mut problems);
     let container = task.container.get_or_insert_default();
     add_mounts(args, directory, container, &mut problems);
     let seconds = |text: &str| text.parse().map_err(|_| "expected a number of seconds, or -1 for no limit");
-    let grace = given(&mut problems, "--stop-timeout", &args.stop_timeout, seconds);
-    container.stop_grace_period_ms = grace.map(stop_timeout_ms);
+    let stop_timeout = given(&mut problems, "--stop-timeout", &args.stop_timeout, seconds);
+    let confinement = container.confinement.get_or_insert_default();
+    confinement.pid.extend(pid);
+    confinement.ipc.extend(ipc);
     // For a service, an empty entrypoint selects the image's.
     if is_valid && args.container.entrypoint.is_some() && container.entrypoint.is_empty() {
         problems.take("--entrypoint", entrypoint::leave_out(container));
     }
-    options.unset_env = unset_variables(&args.lists.env, &container.env);
-
-    let stdin = if args.interactive { ContainerStdin::Once } else { ContainerStdin::None };
-    problems.finish(CreateContainerRequest {
-        spec: Some(spec),
-        remove_when_ended: args.rm,
-        without_init: args.init == Some(false),
-        stdin: stdin.into(),
-        options: Some(options).filter(|options| *options != ContainerOptions::default()),
+    container.env.extend(unset_variables(&args.lists.env, &container.env));
+    let draft = Draft {
+        spec,
+        options,
+        network_mode: endpoints.first().map(|first| first.network.clone()).unwrap_or_default(),
         endpoints,
-    })
+        links: args.network.links.clone(),
+        stop_timeout,
+        auto_remove: args.rm,
+        init: args.init,
+        stdin: if args.interactive { ContainerStdin::Once } else { ContainerStdin::None },
+    };
+    let request = draft.build(|error| report(error, &mut problems));
+    problems.finish(request)
+}
+
+fn report(error: DraftError, problems: &mut Problems) {
+    let format = "`container:` has no container: use container:NAME";
+    let (option, message) = match error {
+        DraftError::NoContainer(Namespace::Network) => ("--network", format),
+        DraftError::NoContainer(Namespace::Pid) => ("--pid", format),
+        DraftError::NoContainer(Namespace::Ipc) => ("--ipc", format),
+        DraftError::AutoRemoveWithRestart => ("--restart", "conflicts with --rm: omit one of them"),
+    };
+    problems.add(option, message);
 }
 
 fn container_options(args: &CreateArgs, problems: &mut Problems) -> ContainerOptions {
@@ -162,19 +173,6 @@ fn file_labels(paths: &[String], surroundings: &Surroundings, problems: &mut Pro
     lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned).collect()
 }
 
-/// Removes `container:NAME` from a namespace mode and returns the name, which is empty for other modes.
-fn take_container(option: &str, mode: &mut Option<String>, problems: &mut Problems) -> String {
-    let Some(name) = mode.as_deref().and_then(|mode| mode.strip_prefix("container:")).map(str::to_owned)
-    else {
-        return String::new();
-    };
-    if name.is_empty() {
-        problems.add(option, "`container:` has no container: use container:NAME");
-    }
-    *mode = None;
-    name
-}
-
 fn service_spec(
     args: &service::CreateArgs,
     surroundings: &Surroundings,
@@ -212,11 +210,7 @@ fn set_resources(
     cgroup.oom_kill_disable = args.oom_kill_disable;
     cgroup.device_weights =
         each(problems, "--blkio-weight-device", &args.blkio_weight_device, standalone::device_weight);
-    options.cgroup = Some(cgroup).filter(|cgroup| *cgroup != CgroupOptions::default());
-    options.restart = parsed.restart.filter(|policy| policy.condition() != Condition::No);
-    if args.rm && options.restart.is_some() {
-        problems.add("--restart", "conflicts with --rm: omit one of them");
-    }
+    (options.cgroup, options.restart) = (Some(cgroup), parsed.restart);
 }
 
 fn add_mounts(args: &CreateArgs, directory: &Path, container: &mut ContainerSpec, problems: &mut Problems) {

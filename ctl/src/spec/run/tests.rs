@@ -3,7 +3,10 @@
 use super::*;
 use crate::args::{Cli, Command};
 use clap::Parser;
-use proto::wire::{ContainerRestartPolicy, DeviceWeight, TaskNetwork, mount::Kind};
+use proto::wire::{
+    CgroupOptions, ContainerRestartPolicy, DeviceWeight, TaskNetwork, container_restart_policy::Condition,
+    mount::Kind,
+};
 use std::io;
 
 fn request(line: &str) -> Result<CreateContainerRequest, Problems> {
@@ -138,8 +141,57 @@ fn network_options_that_conflict_are_rejected() {
 
 #[test]
 fn the_daemons_errors_name_the_flags_of_run() {
-    let spec = request("--name web --pids-limit 99999999 --group-add a:b nginx").unwrap().spec.unwrap();
+    let spec = request("--name web --network none --pids-limit 99999999 --group-add a:b nginx")
+        .unwrap()
+        .spec
+        .unwrap();
     let status = with_container_flags(proto::model::ServiceSpec::try_from(spec).unwrap_err().into());
     let flags: Vec<_> = status.message().lines().filter_map(|line| line.split(':').next()).collect();
     assert_eq!(flags, ["--group-add", "--pids-limit"]);
+}
+
+#[test]
+fn the_docker_api_builds_the_same_request() {
+    let cases = [
+        ("", r#""HostConfig": {}"#),
+        ("-e A=b -e UNSET --stop-timeout -1", r#""Env": ["A=b", "UNSET"], "StopTimeout": -1"#),
+        (
+            "--rm --init --restart no",
+            r#""HostConfig": {"AutoRemove": true, "Init": true, "RestartPolicy": {"Name": "no"}}"#,
+        ),
+        (
+            "--pid container:a --ipc shareable",
+            r#""HostConfig": {"PidMode": "container:a", "IpcMode": "shareable"}"#,
+        ),
+        (
+            "--network container:a --ipc host",
+            r#""HostConfig": {"NetworkMode": "container:a", "IpcMode": "host"}"#,
+        ),
+        (
+            "--link a:b --mac-address 02:00:00:00:00:01",
+            r#""MacAddress": "02:00:00:00:00:01", "HostConfig": {"Links": ["a:b"]}"#,
+        ),
+        (
+            "--network front --network-alias www --link a:b",
+            r#""HostConfig": {"NetworkMode": "front", "Links": ["a:b"]},
+               "NetworkingConfig": {"EndpointsConfig": {"front": {"Aliases": ["www"]}}}"#,
+        ),
+    ];
+    let essence = |request: CreateContainerRequest| {
+        let (task, options) = (request.spec.unwrap().task.unwrap(), request.options.unwrap_or_default());
+        let options = ContainerOptions { client_data: String::new(), ..options };
+        (
+            task.container,
+            task.network,
+            task.attachments,
+            request.endpoints,
+            request.remove_when_ended,
+            options,
+        )
+    };
+    for (flags, fields) in cases {
+        let body = serde_json::from_str(&format!(r#"{{"Image": "nginx", {fields}}}"#)).unwrap();
+        let (from_api, _) = docker_core::container::create::read("", body).unwrap();
+        assert_eq!(essence(request(&format!("{flags} nginx")).unwrap()), essence(from_api), "{flags}");
+    }
 }

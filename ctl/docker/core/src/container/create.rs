@@ -2,6 +2,7 @@
 
 use crate::{
     container::{
+        builder::{Draft, DraftError, Endpoint, Namespace},
         client_data::ClientData,
         config::Empty,
         host::{HostConfig, items},
@@ -11,15 +12,13 @@ use crate::{
     network::connection::EndpointConfig,
 };
 use proto::{
-    convert::SPAN_MAX,
     model::Problems,
-    wire::{self, ContainerOptions, ContainerStdin, CreateContainerRequest, ServiceSpec},
+    wire::{self, ContainerStdin, CreateContainerRequest, ServiceSpec},
 };
 use serde::Deserialize;
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 mod host;
-mod networks;
 #[cfg(test)]
 mod tests;
 
@@ -90,19 +89,17 @@ pub fn read(name: &str, mut body: CreateBody) -> Result<(CreateContainerRequest,
     let endpoints = body.networking_config.endpoints_config.values_mut();
     warnings.extend(endpoints.flat_map(EndpointConfig::discard_unsupported));
     let mut options = host::options(&body.host_config, &mut problems);
-    let networks = networks::read(&body, &mut options, &mut problems);
-    let mut container = container_spec(&body, &mut options, &mut problems);
-    let confinement =
-        wire::Confinement { mac_address: networks.mac_address, ..host::confinement(&body.host_config) };
-    container.confinement = Some(confinement).filter(|it| *it != wire::Confinement::default());
+    let mut container = container_spec(&body, &mut problems);
+    container.confinement = Some(wire::Confinement {
+        mac_address: body.mac_address.clone(),
+        ..host::confinement(&body.host_config)
+    });
     let host = &body.host_config;
     let task = wire::TaskSpec {
         container: Some(container),
         devices: host::requested_devices(host, &mut problems),
         limits: Some(host.limits(&mut problems)),
         reservations: Some(wire::Resources { memory_bytes: host.memory_reservation, ..Default::default() }),
-        network: networks.mode.into(),
-        attachments: networks.attachments,
         log: host::log(&host.log_config, &mut problems),
         io: host.io_limits(),
         ..Default::default()
@@ -121,25 +118,38 @@ pub fn read(name: &str, mut body: CreateBody) -> Result<(CreateContainerRequest,
         (true, true) => ContainerStdin::Once,
         (true, false) => ContainerStdin::Kept,
     };
-    let (remove_when_ended, without_init) = (host.auto_remove, host.init == Some(false));
-    options.client_data =
+    let (stop_timeout, auto_remove, init) = (body.stop_timeout, host.auto_remove, host.init);
+    let mut draft = Draft { spec, options, stop_timeout, auto_remove, init, stdin, ..Default::default() };
+    if body.network_disabled {
+        "none".clone_into(&mut draft.network_mode);
+    } else {
+        (draft.network_mode, draft.links) = (host.network_mode.clone(), items(&host.links));
+        for (network, config) in body.networking_config.endpoints_config.clone() {
+            let (aliases, options) = config.into_wire(&mut problems);
+            draft.endpoints.push(Endpoint { network, aliases, options });
+        }
+    }
+    draft.options.client_data =
         problems.take("HostConfig", serde_json::to_string(&client_data(body))).unwrap_or_default();
-    let request = CreateContainerRequest {
-        spec: Some(spec),
-        remove_when_ended,
-        without_init,
-        stdin: stdin.into(),
-        options: Some(options),
-        endpoints: networks.endpoints,
-    };
+    let request = draft.build(|error| report(error, &mut problems));
     problems.finish((request, warnings))
 }
 
-fn container_spec(
-    body: &CreateBody,
-    options: &mut ContainerOptions,
-    problems: &mut Problems,
-) -> wire::ContainerSpec {
+fn report(error: DraftError, problems: &mut Problems) {
+    let format = "invalid container format: expected container:<name|id>";
+    let (field, message) = match error {
+        DraftError::NoContainer(Namespace::Network) => ("HostConfig.NetworkMode", format),
+        DraftError::NoContainer(Namespace::Pid) => ("HostConfig.PidMode", format),
+        DraftError::NoContainer(Namespace::Ipc) => ("HostConfig.IpcMode", format),
+        DraftError::AutoRemoveWithRestart => (
+            "HostConfig.AutoRemove",
+            "can't create 'AutoRemove' container with restart policy: remove --rm or --restart",
+        ),
+    };
+    problems.add(field, message);
+}
+
+fn container_spec(body: &CreateBody, problems: &mut Problems) -> wire::ContainerSpec {
     let host = &body.host_config;
     let args = body.cmd.as_ref().map(OneOrMany::to_vec).unwrap_or_default();
     let entrypoint = match body.entrypoint.as_ref().map(OneOrMany::to_vec) {
@@ -155,8 +165,6 @@ fn container_spec(
         }
         entrypoint => entrypoint.unwrap_or_default(),
     };
-    let (env, unset_env) = split_env(&body.env);
-    options.unset_env = unset_env;
     let dns = wire::DnsConfig {
         servers: items(&host.dns),
         searches: items(&host.dns_search),
@@ -170,7 +178,7 @@ fn container_spec(
         image: body.image.clone(),
         entrypoint,
         args,
-        env,
+        env: body.env.clone(),
         labels: body.labels.clone().into_iter().collect(),
         workdir: body.working_dir.clone(),
         user: body.user.clone(),
@@ -181,41 +189,15 @@ fn container_spec(
         cap_add: items(&host.cap_add),
         cap_drop: items(&host.cap_drop),
         stop_signal: body.stop_signal.clone(),
-        stop_grace_period_ms: body.stop_timeout.map(stop_timeout_ms),
         hosts: items(&host.extra_hosts),
         dns: Some(dns).filter(|dns| *dns != wire::DnsConfig::default()),
         ulimits: items(&host.ulimits).into_iter().map(super::Ulimit::into_text).collect(),
         sysctls: host.sysctls.iter().map(|(name, value)| format!("{name}={value}")).collect(),
         oom_score_adj: host.oom_score_adj,
         health: health.and_then(|probe| problems.take("Healthcheck", probe)).flatten(),
-        init: host.init == Some(true),
         tty: body.tty,
         ..Default::default()
     }
-}
-
-/// Separates the variables from the names without a value, which remove a variable of the image.
-fn split_env(entries: &[String]) -> (Vec<String>, Vec<String>) {
-    let (mut set, mut unset) = (Vec::<String>::new(), Vec::<String>::new());
-    for entry in entries {
-        match entry.split_once('=') {
-            Some((name, _)) => {
-                unset.retain(|other| other != name);
-                set.push(entry.clone());
-            }
-            None => {
-                set.retain(|other| other.split('=').next() != Some(entry.as_str()));
-                unset.push(entry.clone());
-            }
-        }
-    }
-    (set, unset)
-}
-
-/// Converts a stop timeout. A negative one means no limit, and becomes the longest that a spec allows.
-pub fn stop_timeout_ms(seconds: i64) -> u64 {
-    let timeout = u64::try_from(seconds).map_or(SPAN_MAX, Duration::from_secs).min(SPAN_MAX);
-    timeout.as_secs() * 1000
 }
 
 fn client_data(body: CreateBody) -> ClientData {

@@ -5,6 +5,7 @@ use proto::{model, wire};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+pub mod builder;
 mod client_data;
 mod config;
 pub mod create;

@@ -6,7 +6,7 @@ use crate::{
 };
 use proto::{
     model::{ALL_DEVICES, Problems, device_kind},
-    wire::{self, ContainerOptions, PathList, container_restart_policy::Condition},
+    wire::{self, ContainerOptions, PathList},
 };
 
 /// Returns a warning for each field that is set and has no effect.
@@ -31,10 +31,6 @@ pub(super) fn discard_ineffective(host: &mut HostConfig) -> Vec<String> {
 /// Returns the options that only standalone containers have, except those of ports and networks.
 pub(super) fn options(host: &HostConfig, problems: &mut Problems) -> ContainerOptions {
     let restart = problems.take("HostConfig.RestartPolicy", host.restart_policy.to_wire()).flatten();
-    if host.auto_remove && restart.is_some_and(|policy| policy.condition() != Condition::No) {
-        let why = "can't create 'AutoRemove' container with restart policy: remove --rm or --restart";
-        problems.add("HostConfig.AutoRemove", why);
-    }
     if !host.storage_opt.is_empty() {
         problems.add("HostConfig.StorageOpt", "storage driver options are not supported: remove the field");
     }
@@ -43,8 +39,6 @@ pub(super) fn options(host: &HostConfig, problems: &mut Problems) -> ContainerOp
     };
     ContainerOptions {
         restart,
-        pid_container: joined_container("HostConfig.PidMode", &host.pid_mode, problems),
-        ipc_container: joined_container("HostConfig.IpcMode", &host.ipc_mode, problems),
         volumes_from: items(&host.volumes_from),
         cgroup: Some(host.cgroup_options()),
         publish_all: host.publish_all_ports,
@@ -53,15 +47,6 @@ pub(super) fn options(host: &HostConfig, problems: &mut Problems) -> ContainerOp
         volume_driver: host.volume_driver.clone(),
         ..Default::default()
     }
-}
-
-/// Returns the container in the namespace mode `container:NAME`; empty for other modes.
-pub(super) fn joined_container(field: &str, mode: &str, problems: &mut Problems) -> String {
-    let container = mode.strip_prefix("container:");
-    if container == Some("") {
-        problems.add(field, "invalid container format: expected container:<name|id>");
-    }
-    container.unwrap_or_default().trim_start_matches('/').to_owned()
 }
 
 /// Whether the lists are those that the Docker CLI sends for `--security-opt systempaths=unconfined`.
@@ -74,18 +59,13 @@ pub(super) fn confinement(host: &HostConfig) -> wire::Confinement {
     if has_unconfined_paths(host) {
         security_opts.push("systempaths=unconfined".to_owned());
     }
-    // Every private IPC namespace is shareable.
-    let namespace = |mode: &str| match mode == "shareable" || mode.starts_with("container:") {
-        true => String::new(),
-        false => mode.to_owned(),
-    };
     let has_own_shm = ["", "private", "shareable"].contains(&host.ipc_mode.as_str());
     wire::Confinement {
         privileged: host.privileged,
         devices: host.devices.iter().flatten().map(device).collect(),
         device_cgroup_rules: items(&host.device_cgroup_rules),
-        pid: namespace(&host.pid_mode),
-        ipc: namespace(&host.ipc_mode),
+        pid: host.pid_mode.clone(),
+        ipc: host.ipc_mode.clone(),
         uts: host.uts_mode.clone(),
         cgroupns: host.cgroupns_mode.clone(),
         userns: host.userns_mode.clone(),

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::json::ENGINE;
+use proto::convert::SPAN_MAX;
 use serde_json::{Value, json};
 
 fn body(sent: Value) -> CreateBody {
@@ -168,7 +169,7 @@ fn fields_without_effect_get_a_warning_or_an_error() {
     });
     let problems = read("", body(json!({ "HostConfig": host }))).unwrap_err();
     let fields: Vec<_> = problems.0.iter().map(|it| it.field.trim_start_matches("HostConfig.")).collect();
-    assert_eq!(fields, ["AutoRemove", "StorageOpt", "Binds", "MemoryReservation", "PortBindings"]);
+    assert_eq!(fields, ["StorageOpt", "Binds", "MemoryReservation", "PortBindings", "AutoRemove"]);
 }
 
 #[test]
