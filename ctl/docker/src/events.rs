@@ -33,7 +33,7 @@ pub async fn follow(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErr
     if since.zip(until).is_some_and(|(since, until)| since > until) {
         return Err(ApiError::bad_request("`since` time cannot be after `until` time"));
     }
-    let request = WatchEventsRequest { since, until, after: None };
+    let request = WatchEventsRequest { since, until, after: None, tasks: true };
     let node = backend.node().watch_containers(request).await?.into_inner();
     let stopped = stream::iter([Err(Status::unavailable("the daemon is stopping"))]);
     let node: Source = node.chain(stopped.filter(move |_| ready(!has_passed(until)))).boxed();
@@ -67,6 +67,7 @@ struct Subscription {
     request: WatchEventsRequest,
     /// The cluster whose state version is in `request`.
     cluster_id: String,
+    node_id: String,
     stream: Option<Streaming<ClusterEvents>>,
 }
 
@@ -74,7 +75,8 @@ impl Subscription {
     /// Subscribes at once if it can, so that the client misses nothing that it causes after the response's headers.
     async fn open(backend: Backend, request: WatchEventsRequest) -> Self {
         let opened_at = now_ms();
-        let mut subscription = Self { backend, request, cluster_id: String::new(), stream: None };
+        let mut subscription =
+            Self { backend, request, cluster_id: String::new(), node_id: String::new(), stream: None };
         subscription.connect().await;
         subscription.request.since.get_or_insert(opened_at);
         subscription
@@ -86,7 +88,9 @@ impl Subscription {
         }
         let mut node = self.backend.node();
         if let Ok(info) = node.info(InfoRequest {}).await {
-            let cluster_id = info.into_inner().cluster_id;
+            let info = info.into_inner();
+            let cluster_id = info.cluster_id;
+            self.node_id = info.node_id;
             if cluster_id != self.cluster_id {
                 (self.cluster_id, self.request.after) = (cluster_id, None);
             }
@@ -102,7 +106,8 @@ impl Subscription {
         loop {
             if let Some(stream) = &mut self.stream {
                 match stream.message().await {
-                    Ok(Some(moment)) => {
+                    Ok(Some(mut moment)) => {
+                        moment.events.retain(|it| !event::is_reported_by_nodes(it, &self.node_id));
                         if moment.version > 0 {
                             self.request.after = Some(moment.version);
                         }

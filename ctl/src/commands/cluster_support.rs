@@ -28,7 +28,7 @@ pub async fn unsupported_in_stack(client: &Client, stack: &StackSpec) -> Result<
     let services = stack.services.iter().filter_map(|service| service.spec.as_ref());
     let services = services.map(|service| {
         let mut options = feature_level::of_service(service);
-        options.retain(|option| *option != feature_level::KERNEL_OPTIONS);
+        options.retain(|option| ![feature_level::KERNEL_OPTIONS, feature_level::HOOKS].contains(option));
         (ErrorObject::new("service", &service.name), options)
     });
     let networks = stack

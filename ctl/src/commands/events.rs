@@ -31,6 +31,7 @@ pub async fn run(session: &Session, args: EventsArgs) -> Result<(), CliError> {
         text.and_then(|text| problems.take(option, since::parse_ms(&text, now)))
     };
     let request = WatchEventsRequest {
+        tasks: false,
         since: time("--since", args.since),
         until: time("--until", args.until),
         after: None,

@@ -29,7 +29,7 @@ pub fn create(args: &CreateArgs, surroundings: &Surroundings) -> Result<wire::Se
     let mode = problems.take("--mode", task::mode(&args.mode));
     let mut spec = wire::ServiceSpec { mode, ..Default::default() };
     task::apply(&args.task, &mut spec, &mut problems);
-    if let Some(name) = given(&mut problems, "--name", &args.name, str::parse::<Name>) {
+    if let Some(name) = given(&mut problems, "--name", &args.name, Name::of_service) {
         spec.name = name.to_string();
     }
     lists::put_labels(&mut spec.labels, "--label", &args.labels, &mut problems);
@@ -165,7 +165,7 @@ mod tests {
 --limit-memory: `64x` is not a size: expected a number with b, k, m, g or t, such as 64m or 1.5g
 --restart-condition: invalid value `always`: expected one of none, on-failure, any
 --log-opt: `a` is not a log option: expected NAME=VALUE, such as max-size=10m
---name: `-web-` is not a valid name: use letters, digits, `-`, `_` and single dots between them, beginning with a letter or digit, at most 63 characters
+--name: `-web-` is not a valid name: use letters, digits, `-`, `_` and single dots between them, beginning with a letter or digit, at most 128 characters
 --label: `=x` has no key: expected KEY=VALUE, or KEY alone for an empty value
 --publish: invalid protocol `dccp`: expected tcp, udp or sctp
 --constraint: constraint `node.role=manager` has no operator: expected KEY==VALUE, such as node.labels.disk==ssd; the operators are ==, !=, in, notin, =~, < and >

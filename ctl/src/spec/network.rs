@@ -206,7 +206,7 @@ mod tests {
         )
         .unwrap_err();
         let expected = "\
-NETWORK: `front.` is not a valid name: use letters, digits, `-`, `_` and single dots between them, beginning with a letter or digit, at most 63 characters
+NETWORK: `front.` is not a valid name: use letters, digits, `-`, `_` and single dots between them, beginning with a letter or digit, at most 253 characters
 --scope: invalid scope `galaxy`: expected swarm or local
 --ipv4: IPv4 cannot be disabled: add --ipv6 for a dual-stack network
 --gateway: invalid address `first`: expected an IP address such as 10.0.9.1 or fd00:9::1

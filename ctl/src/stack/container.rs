@@ -66,6 +66,8 @@ pub fn convert(
         init: cx.copy(field::INIT, &service.init).unwrap_or_default(),
         tty: is_true(&service.tty),
         stdin_open: is_true(&service.stdin_open),
+        post_start: Vec::new(),
+        pre_stop: Vec::new(),
         ..Default::default()
     };
     container.labels.insert(NAMESPACE.to_owned(), stack.to_owned());

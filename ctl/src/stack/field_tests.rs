@@ -14,7 +14,7 @@ services:
     group_add: [mail], hostname: web, read_only: true, tmpfs: /t, cap_add: [NET_ADMIN], cap_drop: [CHOWN], stop_signal: INT,
     stop_grace_period: 3s, extra_hosts: ['db:10.0.0.9'], dns: 10.0.0.2, ulimits: {nproc: 9}, sysctls: [net.core.somaxconn=9],
     oom_score_adj: 9, healthcheck: {test: 'true'}, secrets: [key], configs: [site], privileged: true, init: true, tty: true,
-    stdin_open: true, domainname: lan}
+    stdin_open: true, domainname: lan, post_start: [{command: warm}], pre_stop: [{command: flush}]}
 secrets: {key: {external: true}}
 configs: {site: {external: true}}
 ";
@@ -30,14 +30,16 @@ fn unset(spec: wire::ServiceSpec) -> Vec<&'static str> {
     }
     let fields = compare!(image entrypoint args env labels workdir user groups hostname read_only mounts cap_add cap_drop
         stop_signal stop_grace_period_ms hosts dns ulimits sysctls oom_score_adj health startup readiness secrets configs
-        confinement init tty stdin_open kernel);
+        confinement init tty stdin_open kernel post_start pre_stop);
     fields.into_iter().flatten().collect()
 }
 
 #[test]
 fn only_the_known_container_fields_lack_a_flag_or_a_compose_key() {
     let composed = shop(FILE).services.remove(0).spec.unwrap();
-    for (spec, lacking) in [(created(FLAGS), &["kernel"][..]), (composed, &["startup", "readiness"])] {
+    for (spec, lacking) in
+        [(created(FLAGS), &["kernel", "post_start", "pre_stop"][..]), (composed, &["startup", "readiness"])]
+    {
         assert_eq!(unset(spec.clone()), lacking);
         let inspected =
             service::InspectedService::from(wire::Service { spec: Some(spec), ..Default::default() });

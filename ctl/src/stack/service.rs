@@ -43,6 +43,7 @@ pub fn service_spec(
         container: Some(container::convert(service, &image, stack, project, cx)),
         restart: rollout::restart_policy(service, cx),
         log: service.logging.as_ref().and_then(|logging| logging::convert(logging, cx)),
+        follows: None,
         ..Default::default()
     };
     resources::set(service, &mut task, cx);

@@ -89,7 +89,10 @@ impl NodeEngine for Daemon {
         &self,
         _: Request<ListLocalNetworksRequest>,
     ) -> RpcResult<ListLocalNetworksResponse> {
-        Ok(Response::new(ListLocalNetworksResponse { networks: self.script().engine.networks.clone() }))
+        Ok(Response::new(ListLocalNetworksResponse {
+            networks: self.script().engine.networks.clone(),
+            ..Default::default()
+        }))
     }
 
     async fn remove_local_network(

@@ -6,7 +6,7 @@
 
 use crate::{
     networks::{ingress, others_holding},
-    queries::{edge, slots::Slots},
+    queries::{edge, followers::companions, slots::Slots},
     state::{
         ObjectId, State,
         derived::{edge_service::edge_service, tasks::is_live},
@@ -109,6 +109,10 @@ impl Concerned {
         }
         let mut all = Self::default();
         for (was, is) in now.services_since(before) {
+            // `add_followers` cannot find the pairs that such a change has ended.
+            if let Some(was) = was.filter(|was| is.is_none_or(|is| !is_same_but_for_slots(was, is, common))) {
+                all.services.extend(companions(before, &was.spec).iter().map(|it| (it.id, Part::default())));
+            }
             match (was, is) {
                 (Some(was), Some(is)) if is_same_but_for_slots(was, is, common) => all.add_service(is.id),
                 (_, Some(is)) => drop(all.services.insert(is.id, Part::default())),
@@ -169,6 +173,20 @@ impl Concerned {
         self.services.extend(services.map(|id| (id, Part::default())));
         let networks = state.networks().map(|network| network.id).filter(|id| is_due(id.bits()));
         self.networks.extend(networks.map(|id| (id, None)));
+    }
+
+    /// Gives an owner and all its followers the same slots, because each one's decisions depend on the others' tasks.
+    pub fn add_followers(&mut self, state: &State) {
+        let pairs = || state.followers().filter_map(|it| Some((it.id, state.owner_of(&it.spec)?.id)));
+        for (from, to) in pairs().chain(pairs().map(|(follower, owner)| (owner, follower))) {
+            let Some(slots) = self.services.get(&from).map(|part| part.slots.clone()) else { continue };
+            let part = self.services.entry(to).or_insert_with(Part::of_none);
+            match slots {
+                Some(slots) => part.include(&slots),
+                None if part.slots.is_some() => *part = Part::default(),
+                None => {}
+            }
+        }
     }
 
     /// Adds a service, but none of its slots.

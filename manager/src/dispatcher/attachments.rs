@@ -86,7 +86,7 @@ pub(super) async fn detach(
 fn checked(request: &AttachContainerRequest) -> Result<(TaskId, Name), Problems> {
     let mut problems = Problems::default();
     let id = problems.take("CONTAINER", request.container_id.parse::<TaskId>());
-    let name = problems.take("--name", request.name.parse::<Name>());
+    let name = problems.take("--name", Name::short(&request.name));
     if request.networks.len() > NETWORKS_MAX {
         problems.add("--network", format!("a container can join at most {NETWORKS_MAX} networks"));
     }

@@ -5,7 +5,7 @@ use super::{
     capability::capabilities,
     confinement,
     dns_config::dns_config,
-    kernel, kernel_options, mount, payload, probe,
+    hook, kernel, kernel_options, mount, payload, probe,
     time::millis,
 };
 use crate::{
@@ -55,6 +55,8 @@ impl From<&ContainerSpec> for wire::ContainerSpec {
             tty: container.tty,
             stdin_open: container.stdin_open,
             kernel: container.kernel.as_deref().map(Into::into),
+            post_start: container.post_start.iter().map(Into::into).collect(),
+            pre_stop: container.pre_stop.iter().map(Into::into).collect(),
         }
     }
 }
@@ -101,6 +103,8 @@ pub(super) fn container(wire: wire::ContainerSpec, problems: &mut Problems) -> C
         tty: wire.tty,
         stdin_open: wire.stdin_open,
         kernel: wire.kernel.and_then(|options| kernel_options::read(options, problems)),
+        post_start: hook::hooks(field::POST_START, wire.post_start, problems),
+        pre_stop: hook::hooks(field::PRE_STOP, wire.pre_stop, problems),
     };
     confinement::check_container(&container, problems);
     payload::check_targets(&container, problems);
@@ -132,8 +136,7 @@ pub(super) fn check_variables(env: &[String], problems: &mut Problems) {
     bounds::arguments(OPTION, env, problems);
     bounds::total(OPTION, env.iter().map(String::len).sum(), problems);
 }
-
-fn workdir(path: String, problems: &mut Problems) -> Option<String> {
+pub(super) fn workdir(path: String, problems: &mut Problems) -> Option<String> {
     const OPTION: Field = field::WORKDIR;
     let path = bounds::text(OPTION, path, problems)?;
     if !path.starts_with('/') {
@@ -141,8 +144,7 @@ fn workdir(path: String, problems: &mut Problems) -> Option<String> {
     }
     Some(path)
 }
-
-fn user(user: String, problems: &mut Problems) -> Option<String> {
+pub(super) fn user(user: String, problems: &mut Problems) -> Option<String> {
     const OPTION: Field = field::USER;
     let user = bounds::text(OPTION, user, problems)?;
     let (name, group) = user.split_once(':').unwrap_or((&user, "0"));

@@ -3,8 +3,8 @@
 use super::{attached_container, bounds, network_kind, subnet};
 use crate::{
     model::{
-        IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, MTUS, Name, Network, NetworkKind, NetworkSpec, NodeId, NodeLease,
-        Problems,
+        IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, MTUS, Name, Network, NetworkInfo, NetworkKind, NetworkSpec, NodeId,
+        NodeLease, Problems,
         field_path::{self as field, Field},
     },
     wire,
@@ -63,6 +63,25 @@ impl From<&NetworkSpec> for wire::NetworkSpec {
 /// Both pools, IPv4 first.
 pub(super) fn pools(ipv4: Option<&Ipv4Pool>, ipv6: Option<&Ipv6Pool>) -> Vec<wire::IpamPool> {
     ipv4.map(wire::IpamPool::from).into_iter().chain(ipv6.map(wire::IpamPool::from)).collect()
+}
+
+impl From<&NetworkInfo> for wire::LocalNetwork {
+    /// Omits the members.
+    fn from(info: &NetworkInfo) -> Self {
+        let (driver, options) = network_kind::to_wire(&info.kind);
+        let spec = wire::NetworkSpec {
+            name: info.name.to_string(),
+            ipv6: info.ipv6.is_some(),
+            internal: info.internal,
+            ingress: info.ingress,
+            mtu: info.mtu.map(u32::from),
+            driver,
+            options,
+            ..Default::default()
+        };
+        let pools = pools(Some(&info.ipv4), info.ipv6.as_ref());
+        Self { id: info.id.to_string(), spec: Some(spec), pools, ..Default::default() }
+    }
 }
 
 impl From<&Network> for wire::Network {

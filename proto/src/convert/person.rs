@@ -59,9 +59,9 @@ impl wire::UserSpec {
         if level == Some(UserRole::Admin) && !self.stacks.is_empty() {
             problems.add("--stack", "the admin role applies to the whole cluster: use operator");
         }
-        let name = problems.take("NAME", self.name.parse::<Name>());
+        let name = problems.take("NAME", Name::short(&self.name));
         let parse = |stack: &String| {
-            let parsed = stack.strip_suffix('*').unwrap_or(stack).parse::<Name>();
+            let parsed = Name::short(stack.strip_suffix('*').unwrap_or(stack));
             parsed.map_err(|error| match stack.contains('*') {
                 true => "a pattern must be a valid name followed by one `*`, such as 'shop-pr-*'".to_owned(),
                 false => error.to_string(),

@@ -30,6 +30,7 @@ pub(super) fn to_wire(rules: &PlacementRules) -> wire::TaskSpec {
         strategy: rules.strategy.map(|strategy| strategy.to_string()).unwrap_or_default(),
         max_replicas_per: texts(&rules.max_replicas_per),
         devices: device_choice_texts(&rules.devices),
+        shared_devices: rules.shared_devices.iter().cloned().collect(),
         ..wire::TaskSpec::default()
     }
 }
@@ -40,13 +41,19 @@ fn texts<T: ToString>(all: &[T]) -> Vec<String> {
 
 /// Reads the rules of a spec, noting every problem.
 pub(super) fn rules(wire: &wire::TaskSpec, problems: &mut Problems) -> PlacementRules {
+    let devices = devices(wire, problems);
+    bounds::count(field::SHARED_DEVICE, wire.shared_devices.len(), problems);
+    // A client that removes a request may not know that it was shared.
+    let is_requested = |kind: &&String| devices.contains_key(*kind) || wire.generic.contains_key(*kind);
+    let shared_devices = wire.shared_devices.iter().filter(is_requested).cloned().collect();
     PlacementRules {
         affinities: read(field::AFFINITY, &wire.affinities, problems),
         anti_affinities: read(field::ANTI_AFFINITY, &wire.anti_affinities, problems),
         max_replicas_per: read(field::MAX_REPLICAS_PER, &wire.max_replicas_per, problems),
         tolerations: read(field::TOLERATION, &wire.tolerations, problems),
         strategy: strategy(field::STRATEGY, &wire.strategy, problems),
-        devices: devices(wire, problems),
+        devices,
+        shared_devices,
     }
 }
 
@@ -150,7 +157,7 @@ mod tests {
         rules(&wire, &mut problems);
         let options: Vec<&str> = problems.0.iter().map(|problem| problem.field.as_str()).collect();
         let expected =
-            ["--affinity", "--anti-affinity", "--max-replicas-per", "--toleration", "--strategy", "--device"];
+            ["--device", "--affinity", "--anti-affinity", "--max-replicas-per", "--toleration", "--strategy"];
         assert_eq!(options, expected);
     }
 

@@ -12,6 +12,7 @@ impl From<&ServiceScope> for wire::ServiceScope {
             outside_priority: scope.outside_priority,
             placement_stacks: scope.placement.0.clone(),
             restricts_host_gateway: scope.restricts_host_gateway,
+            restricts_metrics: scope.restricts_metrics,
         }
     }
 }
@@ -23,6 +24,7 @@ impl From<wire::ServiceScope> for ServiceScope {
             outside_priority: scope.outside_priority,
             placement: StackPatterns(scope.placement_stacks),
             restricts_host_gateway: scope.restricts_host_gateway,
+            restricts_metrics: scope.restricts_metrics,
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Services and what users ask of them.
 
 use super::{
-    autoscale, bounds, confinement, cron_labels, image_watch, job, min_available, placement_rules, port,
-    priority,
+    autoscale, bounds, confinement, cron_labels, follows, image_watch, job, min_available, placement_rules,
+    port, priority,
     rollout::{self, Direction},
     route, schedule, task_spec,
 };
@@ -99,7 +99,7 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
     fn try_from(wire: wire::ServiceSpec) -> Result<Self, Problems> {
         let mut problems = Problems::default();
         let wire = cron_labels::honour(wire, &mut problems);
-        let name = problems.take(field::NAME, Name::try_from(wire.name));
+        let name = problems.take(field::NAME, Name::of_service(&wire.name));
         let labels = bounds::labels(field::LABEL, wire.labels, &mut problems);
         let mode = mode(wire.mode, &mut problems);
         let priority = priority::priority(wire.priority, &mut problems);
@@ -132,10 +132,12 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
             );
         }
         placement_rules::check_mode(mode, &task.rules, &mut problems);
-        if !ports.is_empty() && task.network != TaskNetwork::Node {
+        // `follows::check` has better messages for a follower.
+        let joins_network = task.follows.as_ref().is_some_and(|follows| follows.network);
+        if !ports.is_empty() && task.network != TaskNetwork::Node && !joins_network {
             problems.add(field::PUBLISH, "conflicts with --network host or none: remove one of them");
         }
-        if !task.attachments.is_empty() && task.network != TaskNetwork::Node {
+        if !task.attachments.is_empty() && task.network != TaskNetwork::Node && !joins_network {
             problems.add(
                 field::NETWORK_MODE,
                 "host and none cannot be combined with other networks: remove one of them",
@@ -183,7 +185,10 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
             scope: wire.scope.map(Into::into).unwrap_or_default(),
             routes,
         };
-        route::check_service(&spec, &mut problems);
+        follows::check(&spec, &mut problems);
+        if !joins_network {
+            route::check_service(&spec, &mut problems);
+        }
         problems.finish(spec)
     }
 }

@@ -70,7 +70,7 @@ impl TryFrom<wire::StackSpec> for StackSpec {
     /// Checks every part and reports all that is wrong, each under the name of what it is wrong with.
     fn try_from(wire: wire::StackSpec) -> Result<Self, Problems> {
         let mut problems = Problems::default();
-        let name = problems.take("STACK", Name::try_from(wire.name));
+        let name = problems.take("STACK", Name::short(&wire.name));
         if wire.services.is_empty() {
             problems.add("services", "a stack requires at least one service");
         }

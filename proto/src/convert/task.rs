@@ -43,6 +43,7 @@ pub fn task_in_brief(task: &Task) -> wire::Task {
         health_grace: task.health_grace,
         moved: task.moved.as_deref().map(wire::Moved::from),
         required_volumes: task.required_volumes.to_vec(),
+        owner_id: task.owner.map(|id| id.to_string()).unwrap_or_default(),
         registry_login: None,
     }
 }
@@ -125,6 +126,7 @@ impl TryFrom<wire::Task> for Task {
 
     fn try_from(wire: wire::Task) -> Result<Self, WireError> {
         let node = Some(wire.node_id).filter(|id| !id.is_empty());
+        let owner = Some(wire.owner_id).filter(|id| !id.is_empty());
         let unusual = TaskExtras {
             start_after: wire.start_after.map(Timestamp),
             preempted_by: wire.preempted_by.map(TryInto::try_into).transpose()?.map(Box::new),
@@ -134,6 +136,7 @@ impl TryFrom<wire::Task> for Task {
             moved: wire.moved.map(|moved| moved.try_into().map(Box::new)).transpose()?,
             preflight: false,
             health_grace: wire.health_grace,
+            owner: owner.map(|id| well_formed("owner_id", id.parse())).transpose()?,
         };
         Ok(Task {
             id: well_formed("id", wire.id.parse())?,

@@ -1,7 +1,7 @@
 //! What each task of a service is.
 
 use super::{
-    bounds, container, generic_resource, image_reference::check_image_reference, io_limits, log,
+    bounds, container, follows, generic_resource, image_reference::check_image_reference, io_limits, log,
     placement_rules, resources, restart,
 };
 use crate::{
@@ -30,6 +30,7 @@ impl From<&TaskSpec> for wire::TaskSpec {
             platforms: task.platforms.iter().map(ToString::to_string).collect(),
             io: io_limits::to_wire(&task.io),
             edge: task.edge,
+            follows: task.follows.as_ref().map(Into::into),
             ..placement_rules::to_wire(&task.rules)
         }
     }
@@ -75,6 +76,7 @@ pub(super) fn task_spec(wire: wire::TaskSpec, problems: &mut Problems) -> TaskSp
         io: io_limits::io_limits(wire.io.unwrap_or_default(), problems),
         rules,
         edge: wire.edge,
+        follows: wire.follows.and_then(|wire| follows::read(wire, problems)),
     };
     if let (Some(options), Some(_)) = (&task.container.kernel, task.limits.nano_cpus) {
         super::kernel_options::check_with_cpu_limit(options, problems);

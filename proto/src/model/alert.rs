@@ -192,7 +192,7 @@ impl TryFrom<wire::CreateAlertChannelRequest> for ChannelSpec {
     fn try_from(request: wire::CreateAlertChannelRequest) -> Result<Self, ChannelError> {
         let channel = request.channel.unwrap_or_default();
         let spec = Self {
-            name: channel.name.parse()?,
+            name: Name::short(&channel.name)?,
             kind: channel.kind.parse()?,
             url: request.url,
             stacks: channel.stacks,

@@ -32,7 +32,7 @@ use std::{
 /// | 11 | fixed IPv4 addresses of services, task addresses outside a network's IP range |
 /// | 12 | routes, certificates and the edge service, request-based autoscaling and rollouts, the data path port and encryption |
 /// | 13 | reasons in the status of tasks and rollouts, volume records, the path MTU, DNS zones, compression, forward auth and client data |
-/// | 14 | substitutes of lost tasks, host directories and anonymous volumes as volumes, scopes of services |
+/// | 14 | substitutes of lost tasks, host directories and anonymous volumes as volumes, scopes of services, followers, hooks, shared devices, long names |
 pub const FEATURE_LEVEL: u32 = 14;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
@@ -80,6 +80,8 @@ pub const STORAGE_LEVEL: u32 = 14;
 /// First level at which a service has a [`ServiceScope`](super::ServiceScope).
 pub const SCOPES_LEVEL: u32 = 14;
 
+/// First level with followers, lifecycle hooks, shared devices, and long names of services and networks.
+pub const FOLLOWERS_LEVEL: u32 = 14;
 pub use unreleased_levels::*;
 
 /// Levels of features that predate the first release, which has level 7.

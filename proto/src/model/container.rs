@@ -1,8 +1,8 @@
 //! What runs in a task's container.
 
 use super::{
-    Confinement, DnsConfig, ExtraHost, HostTarget, Mount, MountKind, PayloadKind, PayloadUse, Probe, Signal,
-    Sysctl, Ulimit, VolumeOptions, kernel_options::KernelOptions,
+    Confinement, DnsConfig, ExtraHost, Hook, HookPhase, HostTarget, Mount, MountKind, PayloadKind,
+    PayloadUse, Permission, Probe, Signal, Sysctl, Ulimit, VolumeOptions, kernel_options::KernelOptions,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
@@ -92,9 +92,36 @@ pub struct ContainerSpec {
     /// Its domain name and cgroup settings, if any is set. Needs feature level 13.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kernel: Option<Box<KernelOptions>>,
+    /// Commands that run after each start, in order. Needs feature level 14.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub post_start: Vec<Hook>,
+    /// Commands that run before the stop signal, in order. Needs feature level 14.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pre_stop: Vec<Hook>,
 }
 
 impl ContainerSpec {
+    /// Returns the hooks of a phase.
+    pub fn hooks(&self, phase: HookPhase) -> &[Hook] {
+        match phase {
+            HookPhase::PostStart => &self.post_start,
+            HookPhase::PreStop => &self.pre_stop,
+        }
+    }
+
+    /// Whether it has a hook in any phase.
+    pub fn has_hooks(&self) -> bool {
+        !self.post_start.is_empty() || !self.pre_stop.is_empty()
+    }
+
+    /// Returns the permissions that the cluster must grant, each with the option that needs it.
+    pub fn needs(&self) -> impl Iterator<Item = (Permission, &'static str)> {
+        let has_privileged_hook = self.post_start.iter().chain(&self.pre_stop).any(|hook| hook.privileged);
+        self.confinement
+            .needs()
+            .chain(has_privileged_hook.then_some((Permission::Privileged, "a privileged hook")))
+    }
+
     /// Whether it is to reach the node that it runs on.
     pub fn wants_host(&self) -> bool {
         self.hosts.iter().any(|host| host.target == HostTarget::Gateway)

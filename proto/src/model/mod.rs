@@ -23,13 +23,16 @@ pub mod device_choice;
 pub mod disk;
 pub mod dns_config;
 pub mod dns_zone;
+pub mod docker_data;
 pub mod edge;
 pub mod external_ca;
 pub mod extra_host;
 pub mod field_path;
+pub mod follows;
 mod forward_auth;
 pub mod generation;
 pub mod generic_resource;
+pub mod hook;
 pub mod host_ip;
 pub mod host_path;
 pub mod host_pattern;
@@ -123,11 +126,13 @@ pub use edge::{
 };
 pub use external_ca::ExternalCa;
 pub use extra_host::{ExtraHost, HostTarget};
+pub use follows::Follows;
 pub use forward_auth::ForwardAuth;
 pub use generation::Generation;
 pub use generic_resource::{
     GenericResource, GenericResourceError, GenericResources, check_generic_name, parse_generic_resources,
 };
+pub use hook::{Hook, HookPhase};
 pub use host_ip::{HostIp, HostIpError};
 pub use host_pattern::{HostPattern, HostPatternError};
 pub use id::{ClusterId, Id, IdSource, NetworkId, NodeId, PayloadId, PersonId, ServiceId, StackId, TaskId};

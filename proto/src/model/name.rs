@@ -3,14 +3,16 @@
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use std::{fmt, str::FromStr};
 
-/// The longest name, in characters: the length of a DNS label (RFC 1035, 2.3.4).
+/// The longest name of a stack or user, in characters: the length of a DNS label (RFC 1035, 2.3.4).
 pub const NAME_CHARS_MAX: usize = 63;
 
-/// The longest name of a standalone container, in characters.
-pub const CONTAINER_NAME_CHARS_MAX: usize = 253;
+/// The longest name of a service, in characters. The names of its files and volumes extend it.
+pub const SERVICE_NAME_CHARS_MAX: usize = 128;
 
-/// A name of at most 63 letters, digits, `-` and `_`, with single dots between its labels. It begins with a letter or
-/// digit. Only that of a [standalone container](Name::of_container) can be longer.
+/// The longest name of a standalone container or a network, in characters.
+pub const CONTAINER_NAME_CHARS_MAX: usize = 253;
+/// A name of at most 253 letters, digits, `-` and `_`, with single dots between its labels. It begins with a letter or
+/// digit. Those of [services](Name::of_service), and of [stacks and users](Name::short), have lower limits.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(into = "String")]
 pub struct Name(String);
@@ -28,7 +30,17 @@ impl Name {
         Self::parse(text.to_owned(), CONTAINER_NAME_CHARS_MAX)
     }
 
-    /// Whether only a standalone container can have the name. Managers and DNS do not support it.
+    /// Parses the name of a service.
+    pub fn of_service(text: &str) -> Result<Self, NameError> {
+        Self::parse(text.to_owned(), SERVICE_NAME_CHARS_MAX)
+    }
+
+    /// Parses a name that must fit a DNS label.
+    pub fn short(text: &str) -> Result<Self, NameError> {
+        Self::parse(text.to_owned(), NAME_CHARS_MAX)
+    }
+
+    /// Whether the name exceeds a DNS label. Versions before feature level 14 accept that only of a standalone container.
     pub fn is_long(&self) -> bool {
         self.0.len() > NAME_CHARS_MAX
     }
@@ -69,13 +81,13 @@ impl TryFrom<String> for Name {
     type Error = NameError;
 
     fn try_from(text: String) -> Result<Self, NameError> {
-        Self::parse(text, NAME_CHARS_MAX)
+        Self::parse(text, CONTAINER_NAME_CHARS_MAX)
     }
 }
 
 impl<'de> Deserialize<'de> for Name {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::parse(String::deserialize(deserializer)?, CONTAINER_NAME_CHARS_MAX).map_err(D::Error::custom)
+        Self::try_from(String::deserialize(deserializer)?).map_err(D::Error::custom)
     }
 }
 
@@ -112,7 +124,7 @@ mod tests {
             assert!(extended.parse::<Name>().unwrap().is_extended(), "{extended}");
         }
         for bad in ["", "-web", "we b", "wéb", ".a", "a.", "a..b", &"x".repeat(64)] {
-            assert!(bad.parse::<Name>().is_err(), "{bad}");
+            assert!(Name::short(bad).is_err(), "{bad}");
         }
     }
 }

@@ -5,7 +5,7 @@ use super::{
     constraint::{NodeKey, PlacementError, as_text},
 };
 use serde::{Deserialize, Serialize};
-use std::{fmt, num::NonZeroU32, str::FromStr};
+use std::{collections::BTreeSet, fmt, num::NonZeroU32, str::FromStr};
 
 /// The rules of one service.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -23,6 +23,9 @@ pub struct PlacementRules {
     pub strategy: Option<PlacementStrategy>,
     /// The devices of its node that each task has by name. Of kinds that are asked for by number there are none.
     pub devices: DeviceChoices,
+    /// The kinds of devices, requested by name or by count, that other tasks may use too. Needs feature level 14.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub shared_devices: BTreeSet<String>,
 }
 
 impl PlacementRules {

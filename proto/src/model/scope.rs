@@ -15,6 +15,8 @@ pub struct ServiceScope {
     pub placement: StackPatterns,
     /// Whether `host-gateway` is subject to the node access setting, which keeps the daemon's ports closed.
     pub restricts_host_gateway: bool,
+    /// Whether the metrics endpoint of a task's own node stays closed, even with node access.
+    pub restricts_metrics: bool,
 }
 
 /// Stacks as `NAME` or `PREFIX*`. An empty list matches the whole cluster.

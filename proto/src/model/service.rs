@@ -1,11 +1,11 @@
 //! Services: what the user asked for, and what the managers keep beside it.
 
 use super::{
-    Autoscale, Autoscaling, Constraint, ContainerSpec, Cron, DesiredState, EndpointMode, ImageUpdates,
-    ImageWatch, IoLimits, JobConfig, JobRun, Limits, MinAvailable, Name, NetworkAttachment, NetworkId,
-    PlacementRules, Platform, PortMode, PortProtocol, Preference, Priority, PublishedPort, RegistryLogin,
-    Reservations, RestartHistory, Revision, RevisionMark, Rollout, RolloutConfig, Route, Schedule, ServiceId,
-    ServiceScope, SlotKey, Task, TaskState, Timestamp, log::LogConfig,
+    Autoscale, Autoscaling, Constraint, ContainerSpec, Cron, DesiredState, EndpointMode, Follows,
+    ImageUpdates, ImageWatch, IoLimits, JobConfig, JobRun, Limits, MinAvailable, Name, NetworkAttachment,
+    NetworkId, PlacementRules, Platform, PortMode, PortProtocol, Preference, Priority, PublishedPort,
+    RegistryLogin, Reservations, RestartHistory, Revision, RevisionMark, Rollout, RolloutConfig, Route,
+    Schedule, ServiceId, ServiceScope, SlotKey, Task, TaskState, Timestamp, log::LogConfig,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, net::Ipv4Addr, num::NonZeroU16, sync::Arc, time::Duration};
@@ -134,6 +134,9 @@ pub struct TaskSpec {
     /// Whether it is an edge proxy, which runs the node's own binary instead of an image. Only managers set it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub edge: bool,
+    /// Set for a follower. Needs feature level 14.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows: Option<Follows>,
 }
 
 impl TaskSpec {

@@ -111,3 +111,6 @@ pub struct Stack {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<StackTtl>,
 }
+
+/// The label of a service whose containers are also found by this name: the `container_name` of its Compose file.
+pub const CONTAINER_NAME_LABEL: &str = "shoal.container-name";

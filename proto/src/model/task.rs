@@ -80,6 +80,9 @@ pub struct TaskExtras {
     /// The volumes that earlier tasks have used on its node. If one has vanished, the node rejects the task.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub required_volumes: SparseBox<Vec<String>>,
+    /// For a follower, the task whose namespaces it joins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<TaskId>,
 }
 
 /// Former name of [`TaskExtras`].
@@ -96,6 +99,7 @@ impl Empty for TaskExtras {
         preflight: false,
         health_grace: false,
         required_volumes: SparseBox::none(),
+        owner: None,
     };
 }
 
@@ -121,6 +125,23 @@ impl Task {
     /// Returns the desired state that its node is sent.
     pub fn desired_on_node(&self) -> DesiredState {
         if self.is_active_preflight() { DesiredState::Ready } else { self.desired }
+    }
+
+    /// Returns the task whose network namespace its container is in: its owner's, or its own.
+    pub fn network_holder(&self) -> TaskId {
+        let joins_network = self.spec.task.follows.as_ref().is_some_and(|follows| follows.network);
+        self.owner.filter(|_| joins_network).unwrap_or(self.id)
+    }
+
+    /// Returns the labels by which Docker's tools recognize the container of a service's task.
+    pub fn swarm_labels(&self) -> [(&'static str, String); 5] {
+        [
+            ("com.docker.swarm.node.id", self.node.map(|node| node.to_string()).unwrap_or_default()),
+            ("com.docker.swarm.service.id", self.service.to_string()),
+            ("com.docker.swarm.service.name", self.spec.name.to_string()),
+            ("com.docker.swarm.task.id", self.id.to_string()),
+            ("com.docker.swarm.task.name", self.name()),
+        ]
     }
 
     /// The container's name: `SERVICE.SLOT.TASK`.

@@ -2,7 +2,7 @@
 //!
 //! A *source* is an absolute host path, or a volume's name with an optional `/SUBPATH`.
 
-use super::{Mount, MountKind, ServiceSpec, VolumeDevice, mount_options::SHARED_LABEL};
+use super::{Mount, MountKind, ServiceSpec, VolumeDevice, docker_data, mount_options::SHARED_LABEL};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
@@ -24,7 +24,8 @@ const SYSTEM_TREES: [&str; 9] = [
     "/etc/ssl/certs",
 ];
 /// Directories that monitoring agents mount whole. Paths below them can hold data.
-const SYSTEM_DIRECTORIES: [&str; 7] = ["/", "/etc", "/tmp", "/var", "/var/lib", "/var/log", "/var/tmp"];
+const SYSTEM_DIRECTORIES: [&str; 8] =
+    ["/", "/etc", "/tmp", "/var", "/var/lib", docker_data::VOLUMES, "/var/log", "/var/tmp"];
 
 /// Returns whether a path belongs to the host, so that any number of containers may mount it writable.
 pub fn is_system_path(path: &Path) -> bool {

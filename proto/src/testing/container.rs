@@ -71,6 +71,8 @@ pub fn container_spec() -> impl Strategy<Value = ContainerSpec> {
                     tty,
                     stdin_open,
                     kernel: None,
+                    post_start: Vec::new(),
+                    pre_stop: Vec::new(),
                 })
             },
         )

@@ -26,7 +26,16 @@ pub fn placement_rules() -> impl Strategy<Value = PlacementRules> {
         devices(),
     )
         .prop_map(|(affinities, anti_affinities, max_replicas_per, tolerations, strategy, devices)| {
-            PlacementRules { affinities, anti_affinities, max_replicas_per, tolerations, strategy, devices }
+            let shared_devices = BTreeSet::new();
+            PlacementRules {
+                affinities,
+                anti_affinities,
+                max_replicas_per,
+                tolerations,
+                strategy,
+                devices,
+                shared_devices,
+            }
         })
 }
 

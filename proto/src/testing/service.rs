@@ -145,6 +145,7 @@ pub fn task_spec() -> impl Strategy<Value = TaskSpec> {
                     io,
                     rules,
                     edge: false,
+                    follows: None,
                 }
             },
         )

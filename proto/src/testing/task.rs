@@ -49,6 +49,7 @@ pub fn task() -> impl Strategy<Value = Task> {
                 preflight: false,
                 health_grace: false,
                 required_volumes: Default::default(),
+                owner: None,
             }
             .into(),
         },

@@ -52,7 +52,7 @@ pub async fn list(
         Some(agent) => agent.own().list_networks().await?,
         None => StandaloneContainers::predefined_networks(node.config.bridge_subnet),
     };
-    Ok(ListLocalNetworksResponse { networks })
+    Ok(ListLocalNetworksResponse { networks, cluster_networks: Vec::new() })
 }
 
 /// Removes a local network.

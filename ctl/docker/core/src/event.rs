@@ -192,6 +192,12 @@ pub fn is_about(event: &ClusterEvent, target: &str) -> bool {
     names.contains(&Some(target)) || is_id(&event.id) || service_id.is_some_and(is_id)
 }
 
+/// Whether the Docker API leaves an event of the cluster to the node of its container. Only a preemption is unknown there.
+pub fn is_reported_by_nodes(event: &ClusterEvent, own_node: &str) -> bool {
+    let is_own = event.attributes.get("com.docker.swarm.node.id").is_some_and(|node| node == own_node);
+    event.r#type == "container" && !(is_own && event.action == "preempt")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -39,8 +39,22 @@ pub const STACK_SNAPSHOTS: &str = "a stack's snapshot";
 /// The option that limits the daily downloads from the bucket.
 pub const VERIFY_LIMIT: &str = "--verify-limit";
 
+const FOLLOWS: &str = "Follows";
+const SHARED_DEVICES: &str = "SharedDevices";
+/// The options that a stack may use at any level: the deployment then ignores them with a warning.
+pub const HOOKS: &str = "a lifecycle hook";
+
 /// The options that need level 14.
-const LEVEL_14: [&str; 5] = [RESTORE_ANY_NODE, RESTORE_STACK, RESTORE_UNDO, STACK_SNAPSHOTS, VERIFY_LIMIT];
+const LEVEL_14: [&str; 8] = [
+    FOLLOWS,
+    HOOKS,
+    SHARED_DEVICES,
+    RESTORE_ANY_NODE,
+    RESTORE_STACK,
+    RESTORE_UNDO,
+    STACK_SNAPSHOTS,
+    VERIFY_LIMIT,
+];
 
 /// The options that need level 13.
 const LEVEL_13: [&str; 13] = [
@@ -59,7 +73,7 @@ const LEVEL_13: [&str; 13] = [
     TOKEN_EXPIRY,
 ];
 
-/// Returns the options of a service that need level 12 or 13.
+/// Returns the options of a service that need level 12 or higher.
 pub fn of_service(spec: &ServiceSpec) -> Vec<&'static str> {
     let update = spec.update.unwrap_or_default();
     let autoscale = spec.autoscale.as_ref();
@@ -79,6 +93,9 @@ pub fn of_service(spec: &ServiceSpec) -> Vec<&'static str> {
         (TLS_DNS, any_route(|route| route.tls.as_ref().is_some_and(|tls| tls.mode() == Mode::Dns))),
         (BIND_ANYWHERE, binds.any(|bind| bind.anywhere)),
         (KERNEL_OPTIONS, container.is_some_and(|container| container.kernel.is_some())),
+        (HOOKS, container.is_some_and(|it| !it.post_start.is_empty() || !it.pre_stop.is_empty())),
+        (FOLLOWS, spec.task.as_ref().is_some_and(|task| task.follows.is_some())),
+        (SHARED_DEVICES, spec.task.as_ref().is_some_and(|task| !task.shared_devices.is_empty())),
     ])
 }
 

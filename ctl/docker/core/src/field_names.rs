@@ -131,6 +131,8 @@ const TASK: Names = &[
     ("max_replicas_per", "Placement.MaxReplicasPer"),
     ("tolerations", "Placement.Tolerations"),
     ("strategy", "Placement.Strategy"),
+    ("shared_devices", "Placement.SharedDevices"),
+    ("follows", "Follows"),
     ("attachments", "Networks"),
     ("network", "Networks"),
     ("log.driver", "LogDriver.Name"),
@@ -167,6 +169,8 @@ const CONTAINER_SPEC: Names = &[
     ("configs", "Configs"),
     ("init", "Init"),
     ("kernel", "KernelOptions"),
+    ("post_start", "PostStart"),
+    ("pre_stop", "PreStop"),
     ("confinement.security_opts", "Privileges"),
     ("confinement.mac_address", "MacAddress"),
 ];

@@ -46,8 +46,8 @@ fn restore_members(sent: &mut Map<String, Value>, shown: &Map<String, Value>, cl
     for (name, value) in shown {
         match sent.get_mut(name) {
             Some(_) if members::is_map(name) => {}
-            // A route has no key that pairs it with an earlier one, so the list is replaced as a whole.
-            Some(_) if name == "Routes" => {}
+            // Routes and hooks have no key that pairs them with earlier ones, so these are replaced as a whole.
+            Some(_) if ["Routes", "PostStart", "PreStop", "Follows"].contains(&name.as_str()) => {}
             // Only who knows one of ours can send it, and so means it.
             Some(Value::Null) if members::is_own(name) => {}
             Some(sent) if !sent.is_null() => restore(sent, value, client),

@@ -30,8 +30,29 @@ pub struct TaskTemplate {
     log_driver: Option<LogDriver>,
     force_update: u64,
     runtime: Cow<'static, str>,
+    /// An extension.
+    #[serde(skip_serializing_if = "crate::omit::empty")]
+    follows: Option<Follows>,
 }
 
+/// The owner of a follower, and the namespaces that they share.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct Follows {
+    owner: String,
+    network: bool,
+    pid: bool,
+    ipc: bool,
+    awaits_health: bool,
+}
+
+impl TaskTemplate {
+    /// Adds what Docker always returns, and removes the log driver if it is a default that the client has not sent.
+    pub(crate) fn adapt_to_docker(&mut self, omits_log_driver: bool) {
+        self.container_spec.isolation = Some("default");
+        self.log_driver.take_if(|_| omits_log_driver);
+    }
+}
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Resources {
@@ -95,6 +116,8 @@ struct Placement {
     tolerations: Vec<String>,
     #[serde(skip_serializing_if = "crate::omit::empty")]
     strategy: String,
+    #[serde(skip_serializing_if = "crate::omit::empty")]
+    shared_devices: Vec<String>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -178,6 +201,7 @@ impl From<wire::TaskSpec> for TaskTemplate {
                 max_replicas_per: task.max_replicas_per,
                 tolerations: task.tolerations,
                 strategy: task.strategy,
+                shared_devices: task.shared_devices,
             },
             networks: own.into_iter().chain(task.attachments.into_iter().map(Network::from)).collect(),
             log_driver: task.log.map(|log| LogDriver {
@@ -186,6 +210,13 @@ impl From<wire::TaskSpec> for TaskTemplate {
             }),
             force_update: task.force_update,
             runtime: "container".into(),
+            follows: task.follows.map(|wire::Follows { owner, network, pid, ipc, awaits_health }| Follows {
+                owner,
+                network,
+                pid,
+                ipc,
+                awaits_health,
+            }),
         }
     }
 }

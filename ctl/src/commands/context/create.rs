@@ -7,7 +7,7 @@ use proto::model::{Name, Problems};
 /// Makes a context.
 pub async fn run(session: &Session, contexts: &Contexts, args: CreateArgs) -> Result<(), CliError> {
     let mut problems = Problems::default();
-    let name: Option<Name> = problems.take("NAME", args.name.parse());
+    let name = problems.take("NAME", Name::short(&args.name));
     let hosts = problems.take_all("--host", args.hosts.iter().map(|host| pki::transport::manager_addr(host)));
     let Some(name) = problems.finish(name)? else { return Ok(()) };
     contexts.check_free(&name)?;

@@ -65,6 +65,9 @@ pub fn service(service: &Service, networks: &[Network], now_ms: i64) -> String {
         if scope.restricts_host_gateway {
             text += " Host gateway:\tsubject to node access\n";
         }
+        if scope.restricts_metrics {
+            text += " Node metrics:\tclosed\n";
+        }
     }
     if spec.stays {
         text += "Rebalance:\tfalse\n";
@@ -155,10 +158,16 @@ fn placement(task: &TaskSpec) -> String {
         ("Anti-Affinity:", &task.anti_affinities),
         ("Max Replicas Per:", &task.max_replicas_per),
         ("Tolerations:", &task.tolerations),
+        ("Shared Devices:", &task.shared_devices),
     ] {
         if !rules.is_empty() {
             text += &format!(" {word:<18} [{}]\n", escaped(&rules.join(" ")));
         }
+    }
+    if let Some(follows) = &task.follows {
+        let shared = [("network", follows.network), ("pid", follows.pid), ("ipc", follows.ipc)];
+        let shared = Vec::from_iter(shared.into_iter().filter_map(|(name, is_set)| is_set.then_some(name)));
+        text += &format!(" {:<18} {} ({})\n", "Follows:", escaped(&follows.owner), shared.join(", "));
     }
     if !task.strategy.is_empty() {
         text += &format!(" {:<18} {}\n", "Strategy:", task.strategy);

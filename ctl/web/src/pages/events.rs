@@ -40,7 +40,7 @@ pub async fn fetch(api: &Api) -> Result<Vec<Entry>, Status> {
     let greeting =
         api.watch_events(WatchEventsRequest::default()).await?.message().await?.unwrap_or_default();
     let mut past = api
-        .watch_events(WatchEventsRequest { since: Some(0), until: Some(greeting.at), after: None })
+        .watch_events(WatchEventsRequest { since: Some(0), until: Some(greeting.at), ..Default::default() })
         .await?;
     let mut entries = Vec::new();
     while let Some(batch) = past.message().await? {

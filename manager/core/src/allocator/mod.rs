@@ -29,7 +29,7 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment) -> Decision {
     for task in state.tasks_unplaced().filter(|task| waits(task)) {
         let mut networks = task.spec.task.attachments.iter().map(|attachment| attachment.network);
         let lacking = || networks.find_map(|network| wanting.get(&(task.service, network)));
-        let message = match waiting.get(&task.service).or_else(lacking) {
+        let message = match waiting.get(&task.service).filter(|_| task.owner.is_none()).or_else(lacking) {
             Some(message) if task.status.message != *message => message.clone(),
             None if task.status.state == TaskState::New => "waiting to be scheduled".to_owned(),
             _ => continue,

@@ -34,6 +34,9 @@ pub fn set_scope(state: &State, spec: &mut ServiceSpec, user: Option<&User>) {
             && !stacks.is_cluster()
             && !granted::history(state, spec).any(ServiceSpec::bypasses_node_access);
     }
+    if current.is_none_or(|it| it.task.container != spec.task.container) {
+        scope.restricts_metrics = !stacks.is_cluster();
+    }
     spec.scope = scope;
 }
 
@@ -64,6 +67,6 @@ fn gains_foreign_follower(
     let mut gained = new.labels.iter().filter(|(key, value)| old.labels.get(*key) != Some(value));
     gained.any(|(key, value)| {
         let label = TasksOf::Label(key.clone(), value.clone());
-        state.followers_of(&label).filter_map(|id| state.service(id)).any(|it| !stacks.covers(&it.spec))
+        state.affinities_to(&label).filter_map(|id| state.service(id)).any(|it| !stacks.covers(&it.spec))
     })
 }

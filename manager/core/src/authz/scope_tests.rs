@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     requests::service::{create, rollback, update},
-    scheduler::{fits, is_followed},
+    scheduler::{fits, is_affinity_target},
     testing::{ServiceBuilder, TestHarness, node, service},
     updater::GoBack,
 };
@@ -160,7 +160,7 @@ fn affinities_and_labels_keep_no_other_stack_off_a_node() {
     let shop = deploy(&mut harness, &admin(), db("shop_db"));
     deploy(&mut harness, &previews(), small("pr-1_web").affinity("service==shop_db"));
     assert_eq!(running(&harness), ["pr-1_db", "pr-1_web", "shop_db"]);
-    assert!(!is_followed(&harness.state, &harness.service(shop)), "the rebalancer can move it");
+    assert!(!is_affinity_target(&harness.state, &harness.service(shop)), "the rebalancer can move it");
     let view = seen(&person(UserRole::Operator, &["shop"]), &harness.state);
     assert!(fits(&view, &harness.service(shop), &Default::default(), harness.now).is_ok());
 }
@@ -215,10 +215,24 @@ fn an_option_that_acts_on_the_node_is_accepted_only_once_it_was_deployed() {
         let rollback = rollback(&harness.state, &harness.service(id), back, harness.now).unwrap();
         assert_eq!(may(&previews(), &harness.state, &rollback), Ok(()));
         try_deploy(&mut harness, &previews(), spec.clone()).unwrap();
-        assert_eq!(*harness.service(id).spec, spec);
+        assert_eq!(harness.service(id).spec.task, spec.task);
     }
 }
 
+#[test]
+fn node_metrics_follow_the_user_who_last_changed_the_container() {
+    let mut harness = cluster();
+    for (user, image, is_restricted) in [
+        (admin(), "a:1", false),
+        (previews(), "a:1", false),
+        (previews(), "a:2", true),
+        (admin(), "a:2", true),
+        (admin(), "a:3", false),
+    ] {
+        let id = deploy(&mut harness, &user, small("pr-1_web").image(image));
+        assert_eq!(harness.service(id).spec.scope.restricts_metrics, is_restricted, "{image}");
+    }
+}
 #[test]
 fn a_new_host_gateway_bypasses_node_access_only_for_unlimited_users() {
     let bypasses = |has_node_access| {

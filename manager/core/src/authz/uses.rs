@@ -47,7 +47,7 @@ impl Uses {
         of_nodes.extend(written.map(|(source, _)| format!("--mount type=bind,source={source}")));
         of_nodes.extend(links(state, spec.task.attachments.iter().map(|it| it.network)));
         let confinement = &container.confinement;
-        of_nodes.extend(confinement.needs().map(|(_, option)| option.to_owned()));
+        of_nodes.extend(container.needs().map(|(_, option)| option.to_owned()));
         // Another device or profile is another thing to have.
         of_nodes.extend(confinement.devices.iter().map(|device| format!("--device {device:?}")));
         of_nodes.extend(confinement.device_rules.iter().map(|rule| format!("--device-cgroup-rule {rule:?}")));
@@ -63,6 +63,10 @@ impl Uses {
         }
         // It is the node's own program, and need not keep a container in as the usual one does.
         of_nodes.extend(confinement.runtime.iter().map(|name| format!("--runtime {name}")));
+        // A process in the owner's namespaces can use what the owner may.
+        of_nodes.extend(
+            state.owner_of(spec).into_iter().flat_map(|owner| Self::of(person, state, &owner.spec).of_nodes),
+        );
         of_nodes.extend(reaching_log(&spec.task.log));
         of_nodes.extend(spec.autoscale.as_ref().and_then(reaching_query));
         let hosts = spec.routes.iter().map(|route| &route.host);

@@ -9,6 +9,7 @@ use crate::{
     decision::unchanged,
     moment::Moment,
     orchestrator::{handover::OLD_TASK_WAIT, replace},
+    queries::followers::stop_time,
     queries::{contacts::Liveness, slots::SlotTasks},
     state::{
         Change, State,
@@ -26,9 +27,7 @@ use crate::{
         },
     },
 };
-use proto::model::{
-    DesiredState, IdSource, NodeId, RolloutOrder, Task, Timestamp, container::STOP_GRACE_PERIOD,
-};
+use proto::model::{DesiredState, IdSource, NodeId, RolloutOrder, Task, Timestamp};
 use std::{collections::BTreeSet, time::Duration};
 
 /// The limit of a final pass, which reads every changed file.
@@ -163,9 +162,7 @@ fn time_limit(state: &State, operation: &Operation) -> Option<(Duration, BackupE
         Phase::Stopping if has_stopped(state, operation) => Some((FINAL_PASS_TIMEOUT, timed_out())),
         Phase::Stopping => {
             let tasks = held_tasks(state, operation).into_iter();
-            let grace = tasks
-                .map(|task| task.spec.task.container.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD))
-                .max()?;
+            let grace = tasks.map(|task| stop_time(state, task)).max()?;
             Some((
                 grace.saturating_add(OLD_TASK_WAIT * 2),
                 BackupError::NotStopped(operation.volumes[0].name.clone()),

@@ -8,6 +8,7 @@ use crate::{
         backups::{copy_of, global_mounters, is_per_node, set_of},
         placement,
     },
+    scheduler::TrialIds,
     state::{
         Change, Refusal, State, Transaction,
         derived::claims::{claims, describe},
@@ -16,7 +17,6 @@ use crate::{
             volumes::{Contents, Status, VolumeChange, VolumeRecord},
         },
     },
-    updater::preflight::TrialIds,
     volumes::users,
 };
 use proto::{

@@ -13,10 +13,11 @@ use crate::{
         backups::is_restorable,
         contacts::{Contact, Liveness},
         dependencies,
+        followers::companions,
         host_directories::{root_of, with_nested},
         placement,
     },
-    scheduler,
+    scheduler::{self, TrialIds},
     state::{
         Change, NewTask, State, Transaction,
         derived::{
@@ -30,7 +31,6 @@ use crate::{
             volumes::{Contents, Owner, Storage, VolumeRecord},
         },
     },
-    updater::preflight::TrialIds,
     volumes::stand_ins,
 };
 use proto::model::{
@@ -42,11 +42,11 @@ use std::{collections::BTreeSet, sync::Arc};
 /// How many nodes are tried for an operation without a target. Each trial runs the scheduler.
 pub(crate) const TRIALS_MAX: usize = 32;
 
-/// Returns a volume, followed by those that are mounted together with it on a node, transitively. Host directories that
+/// Returns a volume, followed by those that the same tasks, their owners or their followers mount on a node, transitively. Host directories that
 /// [need a request](needs_request) follow only each other.
 pub(crate) fn group(state: &State, name: &str, node: NodeId) -> Vec<String> {
     let is_requested = state.volume(name, node).is_some_and(|copy| needs_request(state, copy));
-    let (mut names, mut queue) = (vec![name.to_owned()], mounters(state, name, node));
+    let (mut names, mut queue) = (vec![name.to_owned()], with_companions(mounters(state, name, node)));
     while let Some(mounter) = queue.pop() {
         for claim in claims(mounter.spec).filter(|claim| claim.binds) {
             let source = mounter.expand(claim.source);
@@ -68,12 +68,22 @@ pub(crate) fn group(state: &State, name: &str, node: NodeId) -> Vec<String> {
             }
             let more = mounters(state, &other, node);
             if !more.is_empty() {
-                queue.extend(more);
+                queue.extend(with_companions(more));
                 names.push(other);
             }
         }
     }
     names
+}
+
+/// Adds the same slots of the services that run wherever these do.
+fn with_companions(slots: Vec<Mounter<'_>>) -> Vec<Mounter<'_>> {
+    let others = slots.iter().flat_map(|&slot| {
+        companions(slot.state, slot.spec)
+            .into_iter()
+            .map(move |service| Mounter { spec: &service.spec, ..slot })
+    });
+    others.chain(slots.iter().copied()).collect()
 }
 
 /// Sets an operation's target: the given one, or else the least busy node that passes [`check`].
@@ -115,7 +125,9 @@ pub(super) fn candidates(state: &State, operation: &Operation) -> Vec<NodeId> {
 }
 
 pub(crate) fn moved_slots<'a>(state: &'a State, operation: &Operation) -> Vec<Mounter<'a>> {
-    operation.volumes.iter().flat_map(|it| mounters(state, &it.name, operation.source)).collect()
+    with_companions(
+        operation.volumes.iter().flat_map(|it| mounters(state, &it.name, operation.source)).collect(),
+    )
 }
 
 /// Checks that the target of one part of a restore or move can take the volumes, and run their services.
@@ -164,7 +176,7 @@ pub(crate) fn check(state: &State, operation: &Operation, now: Timestamp) -> Res
             return Err(BackupError::Apart { volume: name.clone(), other });
         }
         check_parents(state, operation, volume)?;
-        mounters(state, name, source)
+        with_companions(mounters(state, name, source))
             .into_iter()
             .try_for_each(|mounter| check_slot(mounter, name, operation))?;
     }
@@ -246,7 +258,9 @@ fn try_scheduling(state: &State, operation: &Operation, now: Timestamp) -> Resul
     let (mut ids, mut replacements) = (TrialIds::default(), Vec::<NewTask>::new());
     for (id, slot) in slots {
         let Some(service) = state.service(id).filter(|_| !waiting.contains_key(&id)) else { continue };
-        if !service.spec.mode.is_job() && state.tasks_in(id, slot).any(|task| is_live(task)) {
+        // An owner's replacement stands for those of its followers.
+        let is_placed = !service.spec.mode.is_job() && service.spec.task.follows.is_none();
+        if is_placed && state.tasks_in(id, slot).any(|task| is_live(task)) {
             replacements.push(new_task(service, slot, DesiredState::Running, now, &mut ids));
         }
         for task in state.tasks_in(id, slot) {

@@ -107,7 +107,9 @@ impl SentAssignments {
             };
             // A stop that was told is not taken back: the node has begun it.
             let was_told = known.as_ref().is_some_and(|wish| wish.desired > DesiredState::Running);
-            let wish = Wish::of(task, is_held(id) && !was_told);
+            // A follower serves the connections to its owner's address.
+            let is_draining = is_held(id) || task.owner.is_some_and(&is_held);
+            let wish = Wish::of(task, is_draining && !was_told);
             if wish.desired != task.desired_on_node() {
                 self.held.insert(id);
             }

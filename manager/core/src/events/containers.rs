@@ -58,16 +58,8 @@ pub(super) fn changes(old: Option<&Arc<Task>>, new: &Arc<Task>) -> Vec<ClusterEv
 pub(super) fn attributes(task: &Task) -> Attributes {
     let container = &task.spec.task.container;
     let mut attributes = container.labels.clone();
-    let node = task.node.map(|node| node.to_string()).unwrap_or_default();
-    let own = [
-        ("image", container.image.clone()),
-        ("name", task.name()),
-        ("com.docker.swarm.node.id", node),
-        ("com.docker.swarm.service.id", task.service.to_string()),
-        ("com.docker.swarm.service.name", task.spec.name.to_string()),
-        ("com.docker.swarm.task.id", task.id.to_string()),
-        ("com.docker.swarm.task.name", task.name()),
-    ];
+    let own =
+        [("image", container.image.clone()), ("name", task.name())].into_iter().chain(task.swarm_labels());
     attributes.extend(own.map(|(name, value)| (name.to_owned(), value)));
     attributes
 }

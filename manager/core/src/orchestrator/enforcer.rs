@@ -21,7 +21,7 @@ use crate::{
     decision::unchanged,
     moment::Moment,
     orchestrator::{must_leave, replace},
-    queries::{budget::Budget, slots::SlotTasks, taints},
+    queries::{budget::Budget, followers, slots::SlotTasks, taints},
     scope::Scope,
     state::{
         Change, State,
@@ -70,7 +70,12 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn
             if runs && room == 0 {
                 continue;
             }
-            let order = if has_data(state, service, slot) { RolloutOrder::StopFirst } else { config.order };
+            let mut services = state.followers_of(&service.spec).into_iter().chain([service]);
+            let order = if services.any(|it| has_data(state, it, slot)) {
+                RolloutOrder::StopFirst
+            } else {
+                config.order
+            };
             let budget = budget.get_or_insert_with(|| Budget::of(state, service));
             let Some(serving) = budget.grant(state, slot, order) else { continue };
             let (mut changes, task) = replace(state, service, slot, order, now, ids);
@@ -144,7 +149,9 @@ fn is_moving(state: &State, slot: &SlotTasks<'_>) -> bool {
     let is_waited_for = is_drained(state, first);
     slot.live().any(|task| {
         let has_no_place = task.status.state < TaskState::Assigned && is_waited_for;
-        task.status.state < TaskState::Running && !must_leave(state, task) && !has_no_place
+        (task.status.state < TaskState::Running || followers::are_starting(state, task))
+            && !must_leave(state, task)
+            && !has_no_place
     })
 }
 

@@ -35,7 +35,9 @@ use proto::model::{
 /// Creates and withdraws substitutes.
 pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn IdSource) -> Decision {
     let mut decision = Decision::default();
-    for service in scope.services(state).filter(|service| !service.removing) {
+    for service in
+        scope.services(state).filter(|service| !service.removing && service.spec.task.follows.is_none())
+    {
         for slot in scope.slots(state, service.id).iter().filter(|it| matches!(it.key, SlotKey::Replica(_))) {
             if let Some(substitute) = slot.live().find(|task| is_substitute(task)) {
                 decision.turn_to_slot(service.id, slot.key);
@@ -53,11 +55,11 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn
     decision
 }
 
-/// Returns whether a task is lost, and stays live because no other task of its slot is on a reachable node.
+/// Returns whether a task is lost, and stays live because no other task of its slot is on a reachable node. A follower stays as
+/// long as its owner.
 pub(super) fn is_kept(state: &State, slot: &SlotTasks<'_>, task: &Task) -> bool {
-    is_lost(state, task)
-        && is_keepable(state, task)
-        && slot.live().all(|other| !holds_node(other) || is_lost(state, other))
+    let is_last = || slot.live().all(|other| !holds_node(other) || is_lost(state, other));
+    is_lost(state, task) && (is_follower(state, task) || is_keepable(state, task) && is_last())
 }
 
 /// Returns whether a global task's node reported its failure on returning. A replica has a substitute for that case.
@@ -69,6 +71,11 @@ pub(super) fn has_died_with_node(state: &State, task: &Task, moment: Moment) -> 
     state.has_level(SUBSTITUTES_LEVEL)
         && task.status.state == TaskState::Failed
         && state.node(node).is_some_and(|node| has_just_returned(node.status.since))
+}
+
+fn is_follower(state: &State, task: &Task) -> bool {
+    task.owner.is_some()
+        && state.service(task.service).is_some_and(|service| service.spec.task.follows.is_some())
 }
 
 fn needs_substitute(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {

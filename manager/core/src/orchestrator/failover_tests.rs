@@ -2,8 +2,8 @@ use crate::{
     queries::failover::is_substitute,
     reconcile,
     requests::{data, service::Control},
+    scheduler::TrialIds,
     testing::{ServiceBuilder, TestHarness, node, service},
-    updater::preflight::TrialIds,
 };
 use proto::model::{
     DesiredState, NodeState, RestartCondition, RolloutOrder, Task, TaskId, TaskState,

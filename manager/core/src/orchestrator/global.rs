@@ -104,7 +104,7 @@ fn wanted_on<'a>(node: &Node, service: &'a Service) -> &'a ServiceSpec {
 }
 
 fn is_global(service: &Service) -> bool {
-    !service.removing && service.spec.mode == ServiceMode::Global
+    !service.removing && service.spec.mode == ServiceMode::Global && service.spec.task.follows.is_none()
 }
 
 fn on_node(key: SlotKey) -> Option<NodeId> {

@@ -3,6 +3,7 @@
 //! A replacement that was made with the wish `ready` is started once
 //!
 //! - its delay is over,
+//! - its stack no longer holds it for `depends_on`, if it is a follower, which is assigned at once to reserve its capacity,
 //! - no new volume of it is about to be converted for replication,
 //! - its dependencies are up, if it is a restart (`start_order`), and
 //! - every task before it in the slot has ended, or can't be waited for: its node is gone or down, or
@@ -17,6 +18,7 @@ use crate::{
     Decision,
     decision::unchanged,
     moment::Moment,
+    queries::followers::stop_time,
     queries::{
         budget::{as_seen, serves},
         failover::is_substitute,
@@ -32,7 +34,7 @@ use crate::{
         invariants::holds::is_fenced,
     },
 };
-use proto::model::{DesiredState, RolloutConfig, Service, Task, Timestamp, container::STOP_GRACE_PERIOD};
+use proto::model::{DesiredState, RolloutConfig, Service, Task, Timestamp};
 use std::{cell::OnceCell, time::Duration};
 
 /// How long a task may take to end beyond its grace period before its replacement starts anyway.
@@ -52,7 +54,8 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, delay: StartD
         for slot in scope.slots(state, service.id).iter() {
             decision.turn_to_slot(service.id, slot.key);
             start_ready(state, service, &slot, &dependencies_met_at, delay, moment, &mut decision);
-            if slot.tasks.len() > 1 {
+            // A follower's tasks end with their owners.
+            if slot.tasks.len() > 1 && service.spec.task.follows.is_none() {
                 stop_replaced(state, service, &slot, moment, &mut decision);
             }
         }
@@ -71,6 +74,11 @@ fn start_ready(
 ) {
     let is_held_back = |task: &&Task| task.desired == DesiredState::Ready && !task.status.state.is_terminal();
     for task in slot.live().filter(is_held_back) {
+        if task.owner.is_some() && state.stacks().any(|stack| stack.waiting.contains(&service.id)) {
+            decision.lacking.insert(service.id);
+            decision.wait(service.id, slot.key);
+            continue;
+        }
         let predecessors = slot.tasks.iter().filter(|other| other.id != task.id);
         let waits_until = predecessors.filter_map(|other| blocks_until(state, task, other)).max();
         let mut at =
@@ -98,8 +106,7 @@ fn start_ready(
 fn blocks_until(state: &State, task: &Task, other: &Task) -> Option<Timestamp> {
     let is_ending =
         !is_live(other) && holds_node(other) && !is_lost(state, other) && !is_fenced(state, other);
-    let grace = other.spec.task.container.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD);
-    is_ending.then(|| task.created_at + grace.saturating_add(OLD_TASK_WAIT))
+    is_ending.then(|| task.created_at + stop_time(state, other).saturating_add(OLD_TASK_WAIT))
 }
 
 fn stop_replaced(

@@ -6,6 +6,7 @@
 //!
 //! ```text
 //! of a job    -> job                   makes tasks, and replaces those that ended without completing
+//! of a follower -> followers           has one task for each of its owner's; restart and updater replace it there
 //! empty       -> replicated, global    make a task
 //! surplus     -> replicated, global    have the tasks stopped
 //! lost        -> failover              keeps a started task until its replacement has a node
@@ -20,6 +21,7 @@
 
 pub mod enforcer;
 pub(crate) mod failover;
+pub(crate) mod followers;
 pub mod global;
 pub mod handover;
 mod host_ports;
@@ -48,9 +50,10 @@ use proto::model::{
     Timestamp,
 };
 
-/// Returns whether the task's node exists and the task may not stay on it. Proxies follow the rules of `queries::edge` instead.
+/// Returns whether the task's node exists and the task may not stay on it. Proxies have the rules of `queries::edge` instead,
+/// and followers leave with their owners.
 pub(crate) fn must_leave(state: &State, task: &Task) -> bool {
-    if task.status.state < TaskState::Assigned || task.spec.task.edge {
+    if task.status.state < TaskState::Assigned || task.spec.task.edge || task.owner.is_some() {
         return false;
     }
     let Some(node) = task.node.and_then(|node| state.node(node)) else { return false };
@@ -93,12 +96,31 @@ pub(crate) fn new_task(
         start_after: None,
         at: now,
         moved: None,
+        owner: None,
     }
 }
 
 /// The order that applies to a slot. Start-first falls back to stop-first if both tasks would write to the slot's volume, or if the
-/// new one needs the old one's host port, its share of a replica limit or, with a default order, its capacity.
+/// new one needs the old one's host port, its share of a replica limit or, with a default order, its capacity. It also does for a
+/// follower, whose tasks would share a namespace, and for an owner whose follower cannot have two tasks.
 pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: RolloutOrder) -> RolloutOrder {
+    let is_single = |follower: &&std::sync::Arc<Service>| {
+        let task = &follower.spec.task;
+        is_exclusive(state, follower, slot)
+            || task.has_fixed_address()
+            || task.container.confinement.mac_address.is_some()
+    };
+    let falls_back = order == RolloutOrder::StartFirst
+        && (service.spec.task.follows.is_some()
+            || is_exclusive(state, service, slot)
+            || state.followers_of(&service.spec).iter().any(is_single)
+            || spare_capacity::is_at_replica_limit(state, service, slot)
+            || spare_capacity::is_lacking(state, service, slot));
+    if falls_back { RolloutOrder::StopFirst } else { order }
+}
+
+/// Returns whether a slot's next task needs a volume or a host port that its current task holds.
+fn is_exclusive(state: &State, service: &Service, slot: SlotKey) -> bool {
     let (spec, _) = slot_spec(service, slot);
     let is_written = || match slot {
         SlotKey::Replica(_) => {
@@ -108,13 +130,9 @@ pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: R
         // The next task is on the same node in any case.
         SlotKey::Node(_) => volume_binding::handed_over(&spec.task).is_some(),
     };
-    let falls_back = order == RolloutOrder::StartFirst
-        && (is_written()
-            || unbound_volumes::blocks_replacement(state, service.id, slot, spec)
-            || host_ports::blocks_replacement(state, service.id, slot, spec)
-            || spare_capacity::is_at_replica_limit(state, service, slot)
-            || spare_capacity::is_lacking(state, service, slot));
-    if falls_back { RolloutOrder::StopFirst } else { order }
+    is_written()
+        || unbound_volumes::blocks_replacement(state, service.id, slot, spec)
+        || host_ports::blocks_replacement(state, service.id, slot, spec)
 }
 
 /// Replaces what is live in a slot by a task of the spec that is wanted of it: the changes that stop it,
@@ -142,5 +160,5 @@ pub(crate) fn replace(
         stopped.map(|task| Change::SetDesired { task: task.id, desired: DesiredState::Shutdown }).collect();
     let waits = slot.tasks.iter().any(|task| Some(task.id) != kept && holds_node(task));
     let desired = if waits { DesiredState::Ready } else { DesiredState::Running };
-    (changes, new_task(service, slot.key, desired, now, ids))
+    (changes, followers::beside_owner(state, service, slot, new_task(service, slot.key, desired, now, ids)))
 }

@@ -37,7 +37,9 @@ pub(crate) fn decide(
 ) -> Decision {
     let mut decision = Decision::default();
     let mut room = tasks_max.saturating_sub(state.count_tasks());
-    for service in scope.services(state).filter(|service| !service.removing) {
+    for service in
+        scope.services(state).filter(|service| !service.removing && service.spec.task.follows.is_none())
+    {
         let Some(replicas) = service.replicas() else { continue };
         if are_filled(state, scope, service) {
             continue;

@@ -6,7 +6,7 @@
 use crate::{
     liveness,
     moment::Moment,
-    queries::failover::REPORT_WAIT,
+    queries::{dependencies::is_owner, failover::REPORT_WAIT},
     state::{
         NewTask, State,
         derived::tasks::{holds_node, is_lost},
@@ -76,6 +76,7 @@ fn awaited<'a>(state: &'a State, service: &Service) -> Vec<(&'a Service, StackCo
     let mut found = Vec::new();
     for dependency in dependencies(state, service) {
         if let Some(other) = state.service_named(&dependency.service)
+            && !is_owner(&service.spec, dependency)
             && !other.spec.mode.is_job()
             && state.tasks_of(other.id).any(|task| task.is_runnable())
         {

@@ -23,7 +23,17 @@ pub(crate) struct Budget {
 impl Budget {
     /// What the service can spare now.
     pub fn of(state: &State, service: &Service) -> Self {
-        Self { service: service.id, spare: spare(state, service) }
+        // The state's count of serving slots does not consider followers.
+        let awaiting_followers = || match state.followers_of(&service.spec).is_empty() {
+            true => 0,
+            false => {
+                let slots = super::slots::Slots::of(state, service.id);
+                let available = slots.iter().filter(|slot| is_available(state, slot)).count();
+                state.served(service.id).serving.saturating_sub(available)
+            }
+        };
+        let spare = spare(state, service).map(|spare| spare.saturating_sub(awaiting_followers()));
+        Self { service: service.id, spare }
     }
 
     /// Whether what is live in the slot may be replaced in that order; it is counted then. Gives what has to be so still
@@ -63,9 +73,9 @@ pub(crate) fn is_available(state: &State, slot: &SlotTasks<'_>) -> bool {
     slot.live().any(|task| serves(state, task))
 }
 
-/// Whether the task runs, and is ready.
+/// Whether the task runs, and it and its followers are ready.
 pub(crate) fn serves(state: &State, task: &Task) -> bool {
-    runs(state, task) && task.status.is_ready()
+    runs(state, task) && task.status.is_ready() && super::followers::are_ready(state, task)
 }
 
 /// Why no update could ever take a task of a service down, though it would have to.

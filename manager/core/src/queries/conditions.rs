@@ -4,7 +4,7 @@ use crate::state::State;
 use proto::{
     model::{
         DesiredState, Name, Problems, Service, ServiceMode, SlotKey, StackCondition, StackDependency,
-        StackSpec, TaskState, TaskStatus,
+        StackSpec, TaskReason, TaskState, TaskStatus,
     },
     wire::ErrorObject,
 };
@@ -22,12 +22,19 @@ pub fn meets(state: &State, service: &Service, condition: StackCondition) -> boo
         return true;
     }
     let wanted = wanted(state, service);
-    let has_begun = |status: &TaskStatus| {
-        // Only a container that was started can be asked how it is.
-        let is_asked = status.state == TaskState::Starting && status.health.is_some();
-        is_asked || status.state >= TaskState::Running
+    // A follower may open the port that its owner awaits, and may itself wait for a service that depends on the owner.
+    let is_owner = !state.followers_of(&service.spec).is_empty();
+    let awaits_port = |status: &TaskStatus| {
+        is_owner && status.state == TaskState::Starting && status.reason == Some(TaskReason::NotListening)
     };
-    let is_healthy = |status: &TaskStatus| status.state == TaskState::Running && status.is_ready();
+    let has_begun = |status: &TaskStatus| {
+        // Only a started container has a probe result.
+        let is_probed = status.state == TaskState::Starting && status.health.is_some();
+        is_probed || awaits_port(status) || status.state >= TaskState::Running
+    };
+    let is_healthy = |status: &TaskStatus| {
+        (status.state == TaskState::Running || awaits_port(status)) && status.is_ready()
+    };
     if service.spec.mode.is_job() && condition == StackCondition::Completed {
         let end = service.job.as_ref().and_then(|run| run.end.as_ref());
         return end.is_some_and(|end| end.failure.is_none());
@@ -68,8 +75,9 @@ pub fn in_words(dependency: &StackDependency) -> String {
     }
 }
 
-/// How many places of a service there are to be.
+/// Returns how many slots a service should have.
 pub fn wanted(state: &State, service: &Service) -> usize {
+    let service = super::followers::scaled_by(state, service);
     match service.spec.mode {
         ServiceMode::Replicated { .. } => service.replicas().unwrap_or(0) as usize,
         // Not all of its tasks are there at the same time.

@@ -6,7 +6,7 @@ use crate::state::{
     records::releases::{Phase, Release},
 };
 use proto::model::{
-    Name, RolloutState, Service, ServiceId, Stack, StackCondition, StackDependency, StackSpec,
+    Name, RolloutState, Service, ServiceId, ServiceSpec, Stack, StackCondition, StackDependency, StackSpec,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,8 @@ pub(crate) fn unmet<'a>(
     service: &'a Service,
 ) -> impl Iterator<Item = &'a StackDependency> {
     let asked = stack.spec.services.iter().find(|one| one.spec.name == service.spec.name);
-    let dependencies = asked.into_iter().flat_map(|one| &one.depends_on);
+    let dependencies =
+        asked.into_iter().flat_map(|one| one.depends_on.iter().filter(|it| !is_owner(&one.spec, it)));
     let mut direct = dependencies.filter(move |it| !conditions::is_met(state, it)).peekable();
     let release =
         state.latest_release(stack.id).filter(|it| it.options.is_ordered && direct.peek().is_none());
@@ -44,9 +45,15 @@ pub(crate) fn unmet_dependency<'a>(
     release: &'a Release,
     name: &Name,
 ) -> Option<&'a StackDependency> {
-    dependencies(&release.spec, name).into_iter().find(|it| !is_met(state, release, it))
+    let spec = release.spec.services.iter().map(|one| &one.spec).find(|spec| spec.name == *name);
+    let mut all = dependencies(&release.spec, name).into_iter();
+    all.find(|it| !spec.is_some_and(|spec| is_owner(spec, it)) && !is_met(state, release, it))
 }
 
+/// Returns whether a dependency is a follower's owner. The node enforces that one for each task, so both can be updated at once.
+pub(crate) fn is_owner(spec: &ServiceSpec, dependency: &StackDependency) -> bool {
+    spec.task.follows.as_ref().is_some_and(|follows| follows.owner == dependency.service)
+}
 /// Returns whether another service of the stack waits for this one to complete.
 pub fn is_step(spec: &StackSpec, service: &Name) -> bool {
     let mut dependencies = spec.services.iter().flat_map(|one| &one.depends_on);

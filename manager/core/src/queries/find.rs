@@ -3,11 +3,15 @@
 use crate::state::State;
 use proto::model::{
     Id, Network, Node, NodeState, Payload, PayloadKind, Service, SlotKey, Stack, Task, id::Kind,
+    stack::CONTAINER_NAME_LABEL,
 };
 use std::sync::Arc;
 
 /// How many of the objects meant are listed.
 const CANDIDATES_MAX: usize = 5;
+
+/// The length of an ID in listings.
+const SHORT_ID: usize = 12;
 
 /// Shorter names are the beginning of some node's id by chance.
 const PREFIX_MIN: usize = 4;
@@ -141,15 +145,26 @@ pub fn stack<'a>(state: &'a State, name: &str) -> Result<&'a Arc<Stack>, FindErr
     }
 }
 
-/// Finds a task by its id, its full name (`SERVICE.SLOT.ID`), the beginning of its id, or as the newest of
-/// its slot (`SERVICE.SLOT`).
+/// Finds a task by its ID, its full name (`SERVICE.SLOT.ID`) or a prefix of its ID, or as the current task of a slot
+/// (`SERVICE.SLOT`) or of a `container_name`.
 pub fn task<'a>(state: &'a State, name: &str) -> Result<&'a Arc<Task>, FindError> {
     let id = name.rsplit_once('.').map_or(name, |(_, id)| id);
     let by_id =
         id.parse().ok().and_then(|id| state.task(id)).filter(|task| name == id || name == task.name());
-    match by_id.or_else(|| in_slot(state, name)) {
-        Some(task) => Ok(task),
-        None => by_prefix(state.tasks(), |task| task.id, name),
+    // Any user can choose a `container_name`, so it must not hide a short ID.
+    let by_short_id =
+        || by_prefix(state.tasks(), |task| task.id, name).ok().filter(|_| name.len() >= SHORT_ID);
+    if let Some(task) = by_id.or_else(|| in_slot(state, name)).or_else(by_short_id) {
+        return Ok(task);
+    }
+    let named =
+        state.services().filter(|it| it.spec.labels.get(CONTAINER_NAME_LABEL).is_some_and(|it| it == name));
+    let current = |service: &Arc<Service>| {
+        state.tasks_of(service.id).max_by_key(|task| (task.is_runnable(), task.created_at))
+    };
+    match Vec::from_iter(named.filter_map(current)) {
+        named if named.is_empty() => by_prefix(state.tasks(), |task| task.id, name),
+        named => only(named, |task| task.id, name),
     }
 }
 

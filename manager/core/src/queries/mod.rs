@@ -11,6 +11,7 @@ pub(crate) mod edge;
 pub mod failover;
 pub mod features;
 pub mod find;
+pub(crate) mod followers;
 pub mod host_directories;
 pub mod ownership;
 pub mod placement;

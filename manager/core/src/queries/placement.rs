@@ -4,7 +4,7 @@
 use super::taints;
 use proto::model::{
     Comparison, Constraint, MountKind, Node, NodeDescription, Platform, ServiceSpec, TaskSpec,
-    cluster::{INGRESS_LEVEL, ROUTE_OPTIONS_LEVEL, STORAGE_LEVEL, VOLUMES_LEVEL},
+    cluster::{FOLLOWERS_LEVEL, INGRESS_LEVEL, ROUTE_OPTIONS_LEVEL, STORAGE_LEVEL, VOLUMES_LEVEL},
     comparison::number,
     constraint::NodeKey,
     sent_paths::SENT_LABEL,
@@ -38,6 +38,7 @@ pub fn needs_upgrade(node: &Node, spec: &ServiceSpec) -> bool {
         || (is_below(VOLUMES_LEVEL)
             && (spec.task.container.kernel.is_some() || spec.task.container.has_project_files()))
         || (is_below(STORAGE_LEVEL) && spec.labels.contains_key(SENT_LABEL))
+        || (is_below(FOLLOWERS_LEVEL) && (spec.task.follows.is_some() || spec.task.container.has_hooks()))
         || (is_below(ROUTE_OPTIONS_LEVEL)
             && spec.routes.iter().any(|route| route.level_13_option().is_some()))
 }

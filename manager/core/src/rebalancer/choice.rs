@@ -168,9 +168,11 @@ pub(super) fn may_change(state: &State, service: &Service) -> bool {
     is_replicated
         && !service.removing
         && !service.spec.stays
+        && service.spec.task.follows.is_none()
+        && state.followers_of(&service.spec).is_empty()
         && service.rollout.as_ref().is_none_or(|rollout| is_over(rollout.state))
         && !scheduler::packs(state, &service.spec)
-        && !scheduler::is_followed(state, service)
+        && !scheduler::is_affinity_target(state, service)
 }
 
 fn suits(place: &NodeTasks<'_>, service: &Service) -> bool {

@@ -116,6 +116,8 @@ impl ChangeTracker {
     }
 
     fn look_at(&mut self, state: &State, mut concerned: Concerned) {
+        // Twice: first to find the services whose waiting slots count, then to pass those slots on.
+        concerned.add_followers(state);
         for (service, slots) in &self.waiting {
             concerned.services.get_mut(service).into_iter().for_each(|part| part.include(slots));
         }
@@ -128,6 +130,7 @@ impl ChangeTracker {
                 concerned.add_nodes(network.id, down);
             }
         }
+        concerned.add_followers(state);
         concerned.look_up(state);
         (self.scope, self.scope_at) = (Scope(Some(concerned)), state.version());
     }

@@ -19,7 +19,7 @@ use crate::{
     cron,
     liveness::{self, Calm},
     moment::Moment,
-    orchestrator::{enforcer, failover, global, handover, job, replicated, restart, taints},
+    orchestrator::{enforcer, failover, followers, global, handover, job, replicated, restart, taints},
     payloads,
     queries::contacts::Liveness,
     reaper, releases, replacement,
@@ -134,6 +134,8 @@ impl Reconciler {
         loops.run_on("cron", |state, scope| cron::decide(state, scope, now, liveness.wall(now)));
         loops.run_on("job", |state, scope| job::decide(state, scope, moment, ids));
         loops.run_on("enforcer", |state, scope| enforcer::decide(state, scope, moment, ids));
+        loops.run_on("followers", |state, scope| followers::decide(state, scope, moment, ids));
+        loops.run_on("owners", |state, scope| followers::move_owners(state, scope, now, liveness, ids));
         loops.run_on("restart", |state, scope| restart::decide(state, scope, moment, ids));
         loops.run("backups", |state| backups::decide(state, now, liveness, ids));
         loops.run_on("handover", |state, scope| handover::decide(state, scope, moment, start_delayed_until));

@@ -10,7 +10,7 @@ use crate::state::State;
 use proto::model::{
     Alias, MountKind, Name, Route, ServiceSpec, Template,
     affinity::{AffinityTo, TasksOf},
-    cluster::{ROUTE_OPTIONS_LEVEL, VOLUMES_LEVEL},
+    cluster::{FOLLOWERS_LEVEL, ROUTE_OPTIONS_LEVEL, VOLUMES_LEVEL},
 };
 
 /// The feature level that added extended names, `_` in hostnames, cleared entrypoints and tmpfs options.
@@ -25,6 +25,14 @@ pub enum NeedsUpgrade {
     /// The cluster's feature level is too low to store a container option.
     #[error("{0} needs feature level {VOLUMES_LEVEL}: upgrade all managers first")]
     ContainerOption(&'static str),
+    /// The cluster's feature level is too low to store a follower, a hook or a long name.
+    #[error("{0} needs feature level {FOLLOWERS_LEVEL}: upgrade all managers first")]
+    Level14(String),
+    /// A node could not parse the tables of its networks.
+    #[error(
+        "name `{0}` is longer than 63 characters, which needs feature level {FOLLOWERS_LEVEL} on every node: shorten it, or upgrade or remove node {1} first"
+    )]
+    LongName(Name, String),
     /// A node may run a proxy or a task that does not support a route option.
     #[error("{0} needs feature level {ROUTE_OPTIONS_LEVEL} on every node: upgrade or remove node {1} first")]
     RouteOption(&'static str, String),
@@ -59,9 +67,22 @@ pub(super) fn check_names<'a>(
     names: impl IntoIterator<Item = &'a Name>,
     aliases: impl IntoIterator<Item = &'a Alias>,
 ) -> Result<(), NeedsUpgrade> {
+    let names = Vec::from_iter(names);
+    names.iter().try_for_each(|name| check_length(state, name))?;
     require(state, extended(names, aliases).next())
 }
 
+fn check_length(state: &State, name: &Name) -> Result<(), NeedsUpgrade> {
+    if !name.is_long() {
+        return Ok(());
+    }
+    if !state.has_level(FOLLOWERS_LEVEL) {
+        return Err(NeedsUpgrade::Level14(format!("name `{name}` is longer than 63 characters, which")));
+    }
+    let mut nodes = state.nodes().filter_map(|node| node.description.as_ref());
+    let old = nodes.find(|node| node.feature_level < FOLLOWERS_LEVEL);
+    old.map_or(Ok(()), |node| Err(NeedsUpgrade::LongName(name.clone(), node.hostname.clone())))
+}
 /// Checks the features that a service's spec adds to its previous spec.
 pub(super) fn check_service(
     state: &State,
@@ -73,6 +94,12 @@ pub(super) fn check_service(
     {
         return Err(NeedsUpgrade::ContainerOption(option));
     }
+    if let Some(option) = level_14_option(spec).filter(|_| !state.has_level(FOLLOWERS_LEVEL)) {
+        return Err(NeedsUpgrade::Level14(option.to_owned()));
+    }
+    peers(spec)
+        .chain(previous.is_none().then_some(&spec.name))
+        .try_for_each(|name| check_length(state, name))?;
     let mut nodes = state.nodes().filter_map(|node| node.description.as_ref());
     let is_new = |route: &&Route| previous.is_none_or(|previous| !previous.routes.contains(route));
     if let Some(option) = spec.routes.iter().filter(is_new).find_map(Route::level_13_option)
@@ -82,6 +109,15 @@ pub(super) fn check_service(
     }
     let used = previous.map(features).unwrap_or_default();
     require(state, features(spec).into_iter().find(|feature| !used.contains(feature)))
+}
+
+fn level_14_option(spec: &ServiceSpec) -> Option<&'static str> {
+    let options = [
+        (spec.task.follows.is_some(), "joining another service's namespaces"),
+        (spec.task.container.has_hooks(), "a lifecycle hook"),
+        (!spec.task.rules.shared_devices.is_empty(), "a shared device"),
+    ];
+    options.into_iter().find_map(|(is_set, option)| is_set.then_some(option))
 }
 
 fn level_13_option(spec: &ServiceSpec) -> Option<&'static str> {
@@ -107,15 +143,19 @@ fn extended<'a>(
     )
 }
 
+/// Returns the services that the placement rules name.
+fn peers(spec: &ServiceSpec) -> impl Iterator<Item = &Name> {
+    let rules = &spec.task.rules;
+    rules.affinities.iter().chain(&rules.anti_affinities).filter_map(|affinity| match &affinity.to {
+        AffinityTo::Tasks(TasksOf::Service(name)) => Some(name),
+        AffinityTo::Tasks(TasksOf::Label(..)) | AffinityTo::Nodes(_) => None,
+    })
+}
+
 fn features(spec: &ServiceSpec) -> Vec<String> {
-    let (container, rules) = (&spec.task.container, &spec.task.rules);
-    let peers =
-        rules.affinities.iter().chain(&rules.anti_affinities).filter_map(|affinity| match &affinity.to {
-            AffinityTo::Tasks(TasksOf::Service(name)) => Some(name),
-            AffinityTo::Tasks(TasksOf::Label(..)) | AffinityTo::Nodes(_) => None,
-        });
+    let container = &spec.task.container;
     let aliases = spec.task.attachments.iter().flat_map(|attachment| &attachment.aliases);
-    let mut features: Vec<String> = extended(peers.chain([&spec.name]), aliases).collect();
+    let mut features: Vec<String> = extended(peers(spec).chain([&spec.name]), aliases).collect();
     let has_underscore = |hostname: &str| Template::sample(hostname).is_ok_and(|sample| sample.contains('_'));
     if container.hostname.as_deref().is_some_and(has_underscore) {
         features.push("a hostname with `_`".to_owned());

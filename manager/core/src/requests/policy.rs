@@ -15,7 +15,7 @@ pub(super) fn check(
     if present.is_some_and(|service| service.spec.task.runs_as(&spec.task)) {
         return Ok(());
     }
-    Ok(check_allowed(state, spec.task.container.confinement.needs())?)
+    Ok(check_allowed(state, spec.task.container.needs())?)
 }
 
 /// Says that the cluster does not let its containers be confined less in some way.

@@ -1,6 +1,6 @@
 //! Locates the errors of service and network requests in their specs.
 
-use super::{aliases::AliasError, network::NetworkError, service::ServiceError};
+use super::{aliases::AliasError, followers::FollowerError, network::NetworkError, service::ServiceError};
 use crate::state::invariants::route_error::RouteError;
 use proto::{
     model::{
@@ -57,6 +57,8 @@ fn field_of(error: &ServiceError) -> Field {
         IngressAttached(_) | Alias(_) | NetworkGone(_) => field::NETWORK,
         FixedAddress(_) => field::NETWORK.child("ipv4_address").labeled("ipv4_address"),
         NoWayToHost => field::HOST,
+        Follower(FollowerError::Scale(..)) => field::REPLICAS,
+        Follower(_) => field::FOLLOWS,
         Leaving(leaving) => Field::of_flag(&format!("--{}", leaving.kind)).unwrap_or(NO_FIELD),
         PayloadGone { kind: PayloadKind::Secret, .. } => field::SECRET,
         PayloadGone { kind: PayloadKind::Config, .. } => field::CONFIG,

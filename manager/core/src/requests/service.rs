@@ -4,6 +4,7 @@ use super::{
     aliases::{self, AliasError},
     autoscale, client_data,
     fixed_address::{self, FixedAddressError},
+    followers::{self, FollowerError},
     needs::{self, Leaving},
     node_support::{self, NeedsUpgrade},
     policy::{self, NotAllowed},
@@ -128,6 +129,9 @@ pub enum ServiceError {
     /// A name is another's.
     #[error("--network: {0}")]
     Alias(#[from] AliasError),
+    /// The service and its owner or its followers are not a valid pair.
+    #[error(transparent)]
+    Follower(#[from] FollowerError),
     /// The service cannot have its fixed address.
     #[error("ipv4_address: {0}")]
     FixedAddress(#[from] FixedAddressError),
@@ -301,6 +305,9 @@ pub(super) fn create_with(
     check_budget(&spec)?;
     reservations::check(None, &spec)?;
     node_support::check_service(state, None, &spec)?;
+    if matches!(claims, Claims::Checked) {
+        followers::check(state, &spec)?;
+    }
     policy::check(state, None, &spec)?;
     check_ingress(state, &spec)?;
     needs::check(state, None, &spec)?;
@@ -366,6 +373,12 @@ pub(super) fn update_to(
     check_budget(&spec)?;
     reservations::check(Some(&service.spec), &spec)?;
     node_support::check_service(state, Some(&service.spec), &spec)?;
+    followers::check_canary(&service.spec, &spec)?;
+    // A deployment is checked as a whole.
+    if matches!(claims, Claims::Checked) {
+        followers::check_scale(&service.spec, &spec)?;
+        followers::check(state, &spec)?;
+    }
     policy::check(state, Some(service), &spec)?;
     if spec.ports != service.spec.ports {
         check_ingress(state, &spec)?;
@@ -446,6 +459,7 @@ fn come_back(state: &State, service: &Service, restored: Service) -> Result<Tran
         check_ingress(state, &restored.spec)?;
     }
     check_budget(&restored.spec)?;
+    followers::check(state, &restored.spec)?;
     needs::check(state, Some(&service.spec), &restored.spec)?;
     fixed_address::check(state, Some(service), &restored.spec)?;
     if restored.spec.task.attachments != service.spec.task.attachments {

@@ -1,7 +1,7 @@
 //! Making and removing stacks: everything of one in one change, or nothing.
 
 use super::{
-    autoscale, network, node_support,
+    autoscale, followers, network, node_support,
     route::Claims,
     service::{self, ServiceError},
     stack_anonymous_volumes, stack_kept, stack_kernel_options, stack_payloads, stack_sent_paths,
@@ -217,6 +217,10 @@ pub(crate) fn apply_selected(
     }
     work.follow(&spec, &renewed, &selection.skipped);
     work.check_claims(state, &spec);
+    // The services that a batch skips may still pair up by their old specs.
+    if selection.skipped.is_empty() && work.problems.0.is_empty() {
+        followers::check_stack(&work.scratch, &spec, &mut work.problems);
+    }
     waiting.retain(|id| !gone.contains(id));
     let as_applied = |one: StackService| match selection.skipped.contains(&one.spec.name) {
         true => known?.spec.services.iter().find(|former| former.spec.name == one.spec.name).cloned(),

@@ -34,7 +34,7 @@ impl<'a> AffinityPeers<'a> {
         let mut specs = specs.into_iter();
         Self {
             state,
-            is_asked: state.has_followers() || specs.any(|spec| !spec.task.rules.is_empty()),
+            is_asked: state.has_affinities() || specs.any(|spec| !spec.task.rules.is_empty()),
             placed: BTreeMap::new(),
             stopped: BTreeSet::new(),
             by_label: OnceCell::new(),
@@ -89,9 +89,9 @@ impl<'a> AffinityPeers<'a> {
 
     /// Returns the required anti-affinities of other services that match this one, and have it in their scope.
     fn of_others(&self, service: ServiceId, spec: &'a ServiceSpec) -> impl Iterator<Item = Rule<'a>> {
-        let names = self.state.has_followers().then(move || names(spec));
+        let names = self.state.has_affinities().then(move || names(spec));
         let of = move |tasks: TasksOf| {
-            let followers: Vec<ServiceId> = self.state.followers_of(&tasks).collect();
+            let followers: Vec<ServiceId> = self.state.affinities_to(&tasks).collect();
             // A limited user's view of the state has the index, but not all services.
             let others = followers.into_iter().filter(move |other| *other != service);
             others.filter_map(|other| self.state.service(other)).flat_map(move |other| {
@@ -153,10 +153,10 @@ impl<'a> AffinityPeers<'a> {
 pub(super) fn is_ruled(state: &State, task: &Task) -> bool {
     let rules = &task.spec.task.rules;
     let has_affinities = !rules.affinities.is_empty() || !rules.anti_affinities.is_empty();
-    let is_followed = |tasks: TasksOf| state.followers_of(&tasks).any(|other| other != task.service);
+    let is_affinity_target = |tasks: TasksOf| state.affinities_to(&tasks).any(|other| other != task.service);
     has_affinities
         || !rules.max_replicas_per.is_empty()
-        || state.has_followers() && names(&task.spec).any(is_followed)
+        || state.has_affinities() && names(&task.spec).any(is_affinity_target)
 }
 
 /// Whether tasks of a spec are to fill one node after the other.
@@ -166,10 +166,10 @@ pub(crate) fn packs(state: &State, spec: &ServiceSpec) -> bool {
 }
 
 /// Whether tasks of another service have to be near those of this one.
-pub(crate) fn is_followed(state: &State, service: &Service) -> bool {
-    state.has_followers()
+pub(crate) fn is_affinity_target(state: &State, service: &Service) -> bool {
+    state.has_affinities()
         && names(&service.spec).any(|tasks| {
-            let others = state.followers_of(&tasks).filter(|other| *other != service.id);
+            let others = state.affinities_to(&tasks).filter(|other| *other != service.id);
             let mut affinities = others
                 .filter_map(|other| state.service(other))
                 .filter(|other| other.spec.scope.placement.covers(&service.spec))

@@ -58,6 +58,8 @@ pub(super) fn reads_alike(
         Unfit::Cpus => stays(was.free.nano_cpus, is.free.nano_cpus, largest.nano_cpus),
         Unfit::Memory => stays(was.free.memory_bytes, is.free.memory_bytes, largest.memory_bytes),
         Unfit::Generic(_) => was.generic == is.generic,
+        // The reason may quote any part of the capacity.
+        Unfit::Follower(_) => false,
         Unfit::Pressure | Unfit::Tainted => std::ptr::eq(was.node, is.node),
         Unfit::Down
         | Unfit::Unregistered
@@ -149,6 +151,15 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
             let (has, its) = (one_or_more("has an address", "have addresses"), one_or_more("its", "their"));
             format!("{has} in the subnet of network {network}: change {its} address, or the network's subnet")
         }
+        Unfit::Follower(name) => {
+            let first = rooms.first().and_then(|room| super::filter::first_unfit_follower(room, need));
+            let why =
+                first.map(|(left, follower, unfit)| format!(" ({})", describe(&unfit, &[&left], &follower)));
+            format!("unfit for its follower {name}{}", why.unwrap_or_default())
+        }
+        Unfit::Outdated if need.spec.task.follows.is_some() || need.spec.task.container.has_hooks() => {
+            format!("too old for shared namespaces or hooks: upgrade {}", one_or_more("it", "them"))
+        }
         Unfit::Outdated if need.spec.task.container.kernel.is_some() => {
             format!("too old for a domain name or cgroup options: upgrade {}", one_or_more("it", "them"))
         }
@@ -181,7 +192,8 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
         }
         Unfit::Generic(kind) => {
             let wanted = need.spec.task.generic.get(*kind).copied().unwrap_or(0);
-            let free = rooms.iter().filter_map(|room| room.generic.get(*kind)).map(|of| of.amount()).max();
+            let free =
+                rooms.iter().filter_map(|room| room.available(kind, need.spec)).map(|of| of.amount()).max();
             format!("short of {kind} (needs {wanted}, most free {})", free.unwrap_or(0))
         }
         Unfit::Devices(kind, is_there) => {

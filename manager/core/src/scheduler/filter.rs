@@ -15,8 +15,7 @@ use crate::{
     volumes::Nodes,
 };
 use proto::model::{
-    Availability, Constraint, GenericResource, Network, NodeId, NodeState, ServiceId, ServiceSpec, Task,
-    TaskState, Timestamp,
+    Availability, Constraint, Network, NodeId, NodeState, ServiceId, ServiceSpec, Task, TaskState, Timestamp,
 };
 use std::{
     cell::Cell,
@@ -34,6 +33,8 @@ const FAILURES_COUNT_MS: i64 = 300_000;
 pub(super) struct Need<'a> {
     pub service: ServiceId,
     pub spec: &'a ServiceSpec,
+    /// The specs of its followers, which must fit the same node.
+    pub followers: Vec<&'a ServiceSpec>,
     /// The networks in which not every node can have another task.
     pub scarce: Vec<Scarce<'a>>,
     pub networks: Vec<&'a Network>,
@@ -85,6 +86,8 @@ pub(super) enum Unfit<'a> {
     Rule(Says<'a>),
     Addresses(&'a str),
     Hidden(&'a str),
+    /// A follower does not fit beside the task.
+    Follower(&'a str),
 }
 
 impl<'a> Need<'a> {
@@ -102,6 +105,7 @@ impl<'a> Need<'a> {
         Self {
             service,
             spec,
+            followers: Vec::new(),
             scarce,
             networks: networks.to_vec(),
             avoid: BTreeSet::new(),
@@ -113,6 +117,16 @@ impl<'a> Need<'a> {
             cost_max: 0,
             cost_next: Cell::new(u32::MAX),
         }
+    }
+
+    /// Adds what the service's followers need.
+    pub fn with_followers(self, state: &'a State) -> Self {
+        Self { followers: state.followers_of(self.spec).into_iter().map(|it| &*it.spec).collect(), ..self }
+    }
+
+    /// Returns the need of each follower by itself.
+    pub fn of_followers(&self) -> impl Iterator<Item = Self> {
+        self.followers.iter().map(|spec| Self::of_spec(self.service, spec, Vec::new(), &[]))
     }
 
     /// Has to keep to these rules too.
@@ -170,7 +184,13 @@ pub(super) fn reasons<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Vec<Unfit
     let of_room =
         [cpus(room, need), memory(room, need), port(room, need), generic(room, need), replicas(room, need)];
     let rules = need.rules.forbidding(room.node).map(Unfit::Rule);
-    of_node.chain(of_room.into_iter().flatten()).chain(rules).chain(addresses(room, need)).collect()
+    let followers = followers_on_node(room, need).or_else(|| followers_in_room(room, need));
+    of_node
+        .chain(of_room.into_iter().flatten())
+        .chain(rules)
+        .chain(addresses(room, need))
+        .chain(followers)
+        .collect()
 }
 
 /// Checks what placing other tasks does not change.
@@ -188,6 +208,7 @@ pub(super) fn check_node<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Result
         .or_else(|| tainted(room, need))
         .or_else(unmet)
         .or_else(|| hidden(room, need))
+        .or_else(|| followers_on_node(room, need))
         .map_or(Ok(()), Err)
 }
 
@@ -215,15 +236,46 @@ fn check_room_by<'a>(
         .or_else(|| replicas(room, need))
         .or_else(|| forbidding().map(Unfit::Rule))
         .or_else(|| addresses(room, need))
+        .or_else(|| followers_in_room(room, need))
         .map_or(Ok(()), Err)
+}
+
+fn followers_on_node<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+    need.of_followers()
+        .find(|it| check_node(room, it).is_err())
+        .map(|it| Unfit::Follower(it.spec.name.as_str()))
+}
+
+fn followers_in_room<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+    let (_, follower, _) = first_unfit_follower(room, need)?;
+    Some(Unfit::Follower(follower.spec.name.as_str()))
+}
+
+/// Returns the first follower that does not fit, with the capacity that its owner and the earlier followers leave, and the reason.
+pub(super) fn first_unfit_follower<'r, 'a>(
+    room: &NodeCapacity<'r>,
+    need: &Need<'a>,
+) -> Option<(NodeCapacity<'r>, Need<'a>, Unfit<'a>)> {
+    need.followers.first()?;
+    let mut left = room.clone();
+    left.lease(need.spec);
+    for follower in need.of_followers() {
+        if let Err(unfit) = check(&left, &follower) {
+            return Some((left, follower, unfit));
+        }
+        left.lease(follower.spec);
+    }
+    None
 }
 
 fn state<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
     match (room.node.status.state, room.node.spec.availability) {
         (NodeState::Down, _) => Some(Unfit::Down),
         (NodeState::Unknown, _) => Some(Unfit::Unregistered),
-        // The orchestrator has chosen a proxy's node, whatever its availability.
-        (NodeState::Ready, _) if need.spec.task.edge => (!room.is_connected).then_some(Unfit::Disconnected),
+        // The orchestrator has chosen the node of a proxy or follower, whatever its availability.
+        (NodeState::Ready, _) if need.spec.task.edge || need.spec.task.follows.is_some() => {
+            (!room.is_connected).then_some(Unfit::Disconnected)
+        }
         (NodeState::Ready, Availability::Drain) => Some(Unfit::Drained),
         (NodeState::Ready, Availability::Pause) => Some(Unfit::Paused),
         (NodeState::Ready, Availability::Active) if !room.is_connected => Some(Unfit::Disconnected),
@@ -267,11 +319,11 @@ fn volume_plugin<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'
 
 fn tainted<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
     let is_forbidden = taints::forbidding(room.node, &need.spec.task).next().is_some();
-    (is_forbidden && !need.spec.task.edge).then_some(Unfit::Tainted)
+    (is_forbidden && !need.spec.task.edge && need.spec.task.follows.is_none()).then_some(Unfit::Tainted)
 }
 
 fn generic<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
-    let free = |kind: &str| room.generic.get(kind).map_or(0, GenericResource::amount);
+    let free = |kind: &str| room.available(kind, need.spec).map_or(0, |free| free.amount());
     let short = need.spec.task.generic.iter().find(|(kind, wanted)| **wanted > free(kind));
     short.map(|(kind, _)| Unfit::Generic(kind)).or_else(|| devices(room, need))
 }
@@ -281,7 +333,7 @@ fn devices<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
         let Some(named) = room.offered(kind).and_then(|offered| choice.among(offered)) else {
             return Some(Unfit::Devices(kind, false));
         };
-        let are_free = room.generic.get(kind).is_some_and(|free| free.contains(&named));
+        let are_free = room.available(kind, need.spec).is_some_and(|free| free.contains(&named));
         (!are_free).then_some(Unfit::Devices(kind, true))
     })
 }

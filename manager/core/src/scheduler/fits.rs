@@ -15,7 +15,7 @@ use crate::{
     queries::contacts::Liveness,
     state::{
         State,
-        derived::{claims, services::slot_spec, tasks::is_live},
+        derived::{services::slot_spec, tasks::is_live},
     },
     volumes::{self, Sharing},
 };
@@ -52,6 +52,12 @@ pub fn fits(
     liveness: &Liveness,
     now: Timestamp,
 ) -> Result<Vec<NodeFit>, String> {
+    if let Some(follows) = &service.spec.task.follows {
+        return Err(format!(
+            "its tasks run beside those of service {0}: see `shoal service explain {0}`",
+            follows.owner
+        ));
+    }
     let slot = next_slot(state, service);
     let (spec, task_version) = slot_spec(service, slot);
     if let Some(network) = lacks_vip(state, service, spec) {
@@ -62,13 +68,13 @@ pub fn fits(
     let mut rooms = NodeSet::new(state, liveness);
     rooms.turn_to(state, service.id, true);
     let rules = AffinityPeers::new(state, [&**spec]).turn_to(service.id, spec);
-    let mut need = Need::of_spec(service.id, spec, scarce, &networks).under(rules);
+    let mut need = Need::of_spec(service.id, spec, scarce, &networks).with_followers(state).under(rules);
     need.home = state.homes_of(spec, slot).next().map(|(_, node)| node);
     let is_global = service.spec.mode == ServiceMode::Global;
     if !is_global {
         need = need.avoiding_failures(state, task_version, now);
     }
-    if !is_global && claims::claims(spec).next().is_some() {
+    if !is_global && returning::has_claims(state, spec) {
         let location =
             volumes::locate(&Sharing::of(state), spec, slot).map_err(|missing| missing.to_string())?;
         returning::restrict(state, &rooms, &mut need, &location);
@@ -98,7 +104,7 @@ pub fn fits(
 /// The slot that one more task would be for. It matters only where slots have data of their own; otherwise it is one that
 /// nobody has yet, which gets what a new task gets.
 fn next_slot(state: &State, service: &Service) -> SlotKey {
-    let has_data = claims::claims(&service.spec).next().is_some();
+    let has_data = returning::has_claims(state, &service.spec);
     if !has_data || !matches!(service.spec.mode, ServiceMode::Replicated { .. }) {
         return SlotKey::Replica(u32::MAX);
     }

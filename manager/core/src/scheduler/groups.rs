@@ -40,7 +40,8 @@ pub(super) fn of<'t, 'a>(state: &State, tasks: &'t [&'a Task]) -> Vec<Group<'t, 
     let is_wanted = |id| state.service(id).is_none_or(|service| !service.removing);
     let may_go = |group: &Group<'_, '_>| {
         let service = group[0].service;
-        is_wanted(service) && !waiting.contains_key(&service) && has_vips(group[0])
+        let is_follower = group[0].owner.is_some();
+        is_wanted(service) && (is_follower || !waiting.contains_key(&service)) && has_vips(group[0])
     };
     tasks.chunk_by(|one, next| kind(one) == kind(next)).filter(may_go).collect()
 }

@@ -19,6 +19,8 @@
 //!
 //! A task with a volume or host path goes to a node that has its data, or waits (`returning`).
 //!
+//! An owner needs a node that also fits its followers. Their tasks are created next, and placed before all others.
+//!
 //! The most important services come first (`--priority`), then those that have waited longest. Where a task finds no room, less
 //! important ones are stopped to make it (`preemption`).
 //!
@@ -58,7 +60,7 @@ use crate::{
 };
 use addresses::Addresses;
 use affinity_peers::AffinityPeers;
-pub(crate) use affinity_peers::{is_followed, packs};
+pub(crate) use affinity_peers::{is_affinity_target, packs};
 pub(crate) use choice::regret;
 use filter::{Need, Unfit};
 pub use fits::{NodeFit, fits};
@@ -72,7 +74,7 @@ use proto::model::{
     DesiredState, GenericResources, Network, NodeId, Reservations, ServiceId, Task, Timestamp,
 };
 use std::collections::{BTreeMap, BTreeSet};
-pub(crate) use trial::try_replacements;
+pub(crate) use trial::{TrialIds, try_replacements};
 pub(crate) use waiting::Waiting;
 
 /// Assigns pending tasks to nodes, or says why they find none.
@@ -151,6 +153,7 @@ fn place<'a>(
     let twice = groups.windows(2).filter(|pair| pair[0][0].service == pair[1][0].service);
     let returning: Vec<ServiceId> = twice.map(|pair| pair[0][0].service).collect();
     priority::sort(state, &mut groups);
+    groups.sort_by_key(|group| group[0].owner.is_none());
     let rooms = match bound_to(state, &groups) {
         Some(nodes) => NodeSet::of(state, liveness, &nodes),
         None => NodeSet::new(state, liveness),
@@ -251,7 +254,9 @@ impl<'a> Placing<'a> {
             let (mut need, mut source) = match known {
                 Some(known) => known,
                 None => {
-                    let mut need = Need::of(task, scarce, networks).under(self.company.rules());
+                    let mut need = Need::of(task, scarce, networks)
+                        .with_followers(self.state)
+                        .under(self.company.rules());
                     if has_others {
                         need = need.avoiding_failures(self.state, task.task_version, self.now);
                     }
@@ -297,7 +302,9 @@ impl<'a> Placing<'a> {
         let Some(own) = task.node.and_then(|id| self.rooms.place_of(id)) else {
             return self.say(task, "its node was removed");
         };
-        self.place_on(task, own, networks, explain::own_node_unfit);
+        if !self.report_data_elsewhere(task) {
+            self.place_on(task, own, networks, explain::own_node_unfit);
+        }
     }
 
     /// Places a task on one node, or says why it does not fit.
@@ -312,7 +319,8 @@ impl<'a> Placing<'a> {
             Ok(scarce) => scarce,
             Err(message) => return self.say(task, &message),
         };
-        let mut need = Need::of(task, scarce, networks).under(self.company.rules());
+        let mut need =
+            Need::of(task, scarce, networks).with_followers(self.state).under(self.company.rules());
         let bound = self.state.homes_of(&task.spec, task.slot).next().map(|(_, node)| node);
         need.home = bound.or_else(|| last_node(self.state, task.service, task.slot, task.task_version));
         match filter::check(&self.rooms[own], &need) {
@@ -336,7 +344,8 @@ impl<'a> Placing<'a> {
         let room = &self.rooms[place];
         self.company.join(task.service, room);
         if let Some(sharing) = &mut self.sharing {
-            sharing.assign(&task.spec, task.slot, room.id);
+            let followers = self.state.followers_of(&task.spec).into_iter().map(|it| &it.spec);
+            followers.chain([&task.spec]).for_each(|spec| sharing.assign(spec, task.slot, room.id));
         }
         let (addresses, mut changes) = self.addresses.lease(room.id, &task.spec.task, networks);
         let assigned = Change::AssignTask { task: task.id, node: room.id, at: self.now, addresses, generic };

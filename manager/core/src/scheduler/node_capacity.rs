@@ -6,8 +6,10 @@ use crate::{
     queries::contacts::Liveness,
     state::{Load, State, derived::tasks::is_live},
 };
-use proto::model::{GenericResource, GenericResources, Node, NodeId, Reservations, ServiceId, Task};
-use std::{ops::Deref, sync::Arc};
+use proto::model::{
+    GenericResource, GenericResources, Node, NodeId, Reservations, ServiceId, ServiceSpec, Task,
+};
+use std::{borrow::Cow, collections::BTreeMap, ops::Deref, sync::Arc};
 
 #[cfg(test)]
 thread_local! {
@@ -35,9 +37,10 @@ pub(super) struct NodeCapacity<'a> {
     pub own: u32,
     /// What no task has of its generic resources.
     pub generic: GenericResources,
+    sharers: Sharers,
     load: Load,
-    /// What tasks were given of them since, and what was promised to others.
-    given: Vec<(String, GenericResource)>,
+    /// The leases and promises that are not in the state yet.
+    given: Vec<Lease>,
 }
 
 impl Deref for NodeCapacity<'_> {
@@ -65,38 +68,76 @@ impl<'a> NodeCapacity<'a> {
             free_permille: 0,
             own: 0,
             generic: GenericResources::new(),
+            sharers: Sharers::default(),
             load: state.load_of(node.id),
             given: Vec::new(),
         };
-        room.generic = room.left_of_generic(state);
-        room.count_free();
+        room.reckon(state);
         room
     }
 
-    /// Leases what a new task of the service whose turn it is needs; gives the generic resources that are its own.
+    /// Leases what a new task of the current service and its followers need. Returns the task's generic resources.
     pub fn take(&mut self, need: &Need<'_>) -> GenericResources {
-        self.enter(need);
-        let wanted = need.spec.task.generic.iter();
-        let mut taken: GenericResources = wanted
-            .filter_map(|(kind, &wanted)| Some((kind.clone(), self.generic.get_mut(kind)?.take(wanted)?)))
-            .collect();
-        let named: Vec<_> = self.named(need).collect();
-        for (kind, devices) in named {
-            self.generic.entry(kind.clone()).and_modify(|free| free.remove(&devices));
-            taken.insert(kind, devices);
-        }
-        self.given.extend(taken.iter().map(|(kind, taken)| (kind.clone(), taken.clone())));
+        self.own += 1;
+        let taken = self.lease(need.spec);
+        need.followers.iter().for_each(|follower| drop(self.lease(follower)));
         taken
     }
 
-    /// Keeps room for a task that will have it when others have ended: nobody else gets it meanwhile.
+    /// Leases what one task needs, and returns its generic resources.
+    pub fn lease(&mut self, spec: &ServiceSpec) -> GenericResources {
+        self.load.add(spec);
+        self.count_free();
+        let counted = spec.task.generic.iter();
+        let mut taken: GenericResources = counted
+            .filter_map(|(kind, &count)| Some((kind.clone(), self.choose(kind, count, spec)?)))
+            .collect();
+        taken.extend(self.named(spec));
+        for (kind, devices) in &taken {
+            self.generic.entry(kind.clone()).and_modify(|free| free.remove(devices));
+            let lease = Lease::of(kind, devices.clone(), spec);
+            self.sharers.add(&lease);
+            self.given.push(lease);
+        }
+        taken
+    }
+
+    /// Reserves capacity for a task and its followers, which get it when other tasks have ended.
     pub fn promise(&mut self, state: &State, need: &Need<'_>) {
-        self.enter(need);
-        let wanted = need.spec.task.generic.iter();
-        self.given.extend(wanted.map(|(kind, &wanted)| (kind.clone(), GenericResource::Count(wanted))));
-        let named: Vec<_> = self.named(need).collect();
-        self.given.extend(named);
-        self.generic = self.left_of_generic(state);
+        self.own += 1;
+        for spec in need.followers.iter().copied().chain([need.spec]) {
+            self.load.add(spec);
+            let counted =
+                spec.task.generic.iter().map(|(kind, &count)| (kind.clone(), GenericResource::Count(count)));
+            let wanted: Vec<_> = counted.chain(self.named(spec)).collect();
+            self.given.extend(wanted.into_iter().map(|(kind, devices)| Lease::of(&kind, devices, spec)));
+        }
+        self.reckon(state);
+    }
+
+    /// Returns what a task can get of a kind: what is unused and, if it shares the kind, what only sharing tasks use.
+    pub fn available(&self, kind: &str, spec: &ServiceSpec) -> Option<Cow<'_, GenericResource>> {
+        match (self.generic.get(kind)?, self.offered(kind)?) {
+            (GenericResource::Named(free), GenericResource::Named(offered)) if is_shared(kind, spec) => {
+                let usable =
+                    offered.iter().filter(|name| free.contains(*name) || self.sharers.count(kind, name) > 0);
+                Some(Cow::Owned(GenericResource::Named(usable.cloned().collect())))
+            }
+            (free, _) => Some(Cow::Borrowed(free)),
+        }
+    }
+
+    /// Chooses the least used devices of a kind.
+    fn choose(&self, kind: &str, count: u64, spec: &ServiceSpec) -> Option<GenericResource> {
+        match self.available(kind, spec)?.into_owned() {
+            GenericResource::Named(names) if names.len() as u64 >= count => {
+                let mut names = Vec::from_iter(names);
+                names.sort_by_key(|name| self.sharers.count(kind, name));
+                names.truncate(usize::try_from(count).ok()?);
+                Some(GenericResource::Named(names.into_iter().collect()))
+            }
+            mut available => available.take(count),
+        }
     }
 
     /// What the node has of a kind, whoever it belongs to.
@@ -105,8 +146,8 @@ impl<'a> NodeCapacity<'a> {
     }
 
     /// The devices that a task asks for by name, as far as the node has them.
-    fn named(&self, need: &Need<'_>) -> impl Iterator<Item = (String, GenericResource)> {
-        let choices = need.spec.task.rules.devices.iter();
+    fn named(&self, spec: &ServiceSpec) -> impl Iterator<Item = (String, GenericResource)> {
+        let choices = spec.task.rules.devices.iter();
         choices.filter_map(move |(kind, choice)| Some((kind.clone(), choice.among(self.offered(kind)?)?)))
     }
 
@@ -124,17 +165,9 @@ impl<'a> NodeCapacity<'a> {
         self.reckon(state);
     }
 
-    fn enter(&mut self, need: &Need<'_>) {
-        self.load.add(need.spec);
-        self.own += 1;
-        self.count_free();
-    }
-
     fn reckon(&mut self, state: &State) {
         self.count_free();
-        if !self.generic.is_empty() {
-            self.generic = self.left_of_generic(state);
-        }
+        self.count_generic(state);
     }
 
     /// Works out what tasks leave of the node's processors and memory.
@@ -154,20 +187,55 @@ impl<'a> NodeCapacity<'a> {
         self.free_permille = u32::try_from(both).expect("a share is no more than the whole");
     }
 
-    /// What tasks leave of the node's generic resources.
-    fn left_of_generic(&self, state: &State) -> GenericResources {
+    /// Computes which generic resources are unused, and how many tasks share each of the others.
+    fn count_generic(&mut self, state: &State) {
         let offered = self.node.description.as_ref().map(|description| &description.generic);
-        let Some(mut generic) = offered.filter(|generic| !generic.is_empty()).cloned() else {
-            return GenericResources::new();
-        };
-        let held = self.load.with_generic().filter_map(|id| state.task(id)).flat_map(|task| &task.generic);
-        let given = self.given.iter().map(|(kind, given)| (kind, given));
-        // Of named things those that have an owner come first: a number may be any of the others.
-        let (named, counted): (Vec<_>, Vec<_>) =
-            held.chain(given).partition(|(_, held)| matches!(held, GenericResource::Named(_)));
-        for (kind, held) in named.into_iter().chain(counted) {
-            generic.entry(kind.clone()).and_modify(|free| free.remove(held));
+        let Some(offered) = offered.filter(|generic| !generic.is_empty()) else { return };
+        (self.generic, self.sharers) = (offered.clone(), Sharers::default());
+        let tasks = self.load.with_generic().filter_map(|id| state.task(id));
+        let held = tasks
+            .flat_map(|task| task.generic.iter().map(|(kind, it)| Lease::of(kind, it.clone(), &task.spec)));
+        let mut leases: Vec<Lease> = held.chain(self.given.iter().cloned()).collect();
+        // Named leases come first, because a count may be any of the other devices.
+        leases.sort_by_key(|lease| matches!(lease.devices, GenericResource::Count(_)));
+        for lease in leases {
+            self.sharers.add(&lease);
+            self.generic.entry(lease.kind).and_modify(|free| free.remove(&lease.devices));
         }
-        generic
+    }
+}
+
+/// The generic resources of one kind that a task holds or was promised.
+#[derive(Clone)]
+struct Lease {
+    kind: String,
+    devices: GenericResource,
+    is_shared: bool,
+}
+
+impl Lease {
+    fn of(kind: &str, devices: GenericResource, spec: &ServiceSpec) -> Self {
+        Self { kind: kind.to_owned(), devices, is_shared: is_shared(kind, spec) }
+    }
+}
+
+fn is_shared(kind: &str, spec: &ServiceSpec) -> bool {
+    spec.task.rules.shared_devices.contains(kind)
+}
+
+/// The number of tasks that share each device, by kind and name. Resources without names cannot be shared.
+#[derive(Clone, Default)]
+struct Sharers(BTreeMap<String, BTreeMap<String, u32>>);
+
+impl Sharers {
+    fn add(&mut self, lease: &Lease) {
+        if let (GenericResource::Named(names), true) = (&lease.devices, lease.is_shared) {
+            let counts = self.0.entry(lease.kind.clone()).or_default();
+            names.iter().for_each(|name| *counts.entry(name.clone()).or_default() += 1);
+        }
+    }
+
+    fn count(&self, kind: &str, name: &str) -> u32 {
+        self.0.get(kind).and_then(|counts| counts.get(name)).copied().unwrap_or(0)
     }
 }

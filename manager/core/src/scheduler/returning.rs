@@ -16,7 +16,7 @@ use crate::{
     },
     volumes::{self, Location, Nodes, Sharing},
 };
-use proto::model::{DesiredState, Network, NodeId, NodeState, ServiceSpec, Task, Template};
+use proto::model::{DesiredState, Network, NodeId, NodeState, ServiceSpec, SlotKey, Task, Template};
 
 impl<'a> Placing<'a> {
     /// Places the tasks of a group whose data affects their node, or reports why they wait. Returns the others.
@@ -26,12 +26,14 @@ impl<'a> Placing<'a> {
         networks: &[&'a Network],
         has_others: bool,
     ) -> Vec<&'a Task> {
-        if tasks.first().is_none_or(|task| claims::claims(&task.spec).next().is_none()) {
+        if tasks.first().is_none_or(|task| !has_claims(self.state, &task.spec)) {
             return tasks;
         }
         // Tasks that only read host paths all have the same location.
         let first = tasks[0];
-        if claims::claims(&first.spec).all(|claim| !claim.binds && !Template::is_in(claim.source)) {
+        if self.state.followers_of(&first.spec).is_empty()
+            && claims::claims(&first.spec).all(|claim| !claim.binds && !Template::is_in(claim.source))
+        {
             let sharing = self.sharing.get_or_insert_with(|| Sharing::of(self.state));
             if let Ok(mut location) = volumes::locate(sharing, &first.spec, first.slot)
                 && location.group.is_empty()
@@ -43,6 +45,26 @@ impl<'a> Placing<'a> {
             }
         }
         tasks.into_iter().filter(|task| !self.place_by_data(task, networks, has_others)).collect()
+    }
+
+    /// Returns whether a follower's data is not on its owner's node, and records that as the reason why it is pending.
+    pub(super) fn report_data_elsewhere(&mut self, task: &Task) -> bool {
+        let is_free_to_move = task.owner.is_some() && matches!(task.slot, SlotKey::Replica(_));
+        if !is_free_to_move || claims::claims(&task.spec).next().is_none() {
+            return false;
+        }
+        let sharing = self.sharing.get_or_insert_with(|| Sharing::of(self.state));
+        let reason = match volumes::locate(sharing, &task.spec, task.slot).map(|location| location.required) {
+            Ok(Some((name, nodes))) if task.node.is_some_and(|node| !nodes.contains(&node)) => format!(
+                "cannot return to its data ({} on node {}): its owner is on another node",
+                claims::describe(&name),
+                volumes::hostnames(self.state, &name, &nodes)
+            ),
+            Ok(_) => return false,
+            Err(missing) => missing.to_string(),
+        };
+        self.say(task, &explain::with_leave_data(&reason, task));
+        true
     }
 
     /// Returns false, having done nothing, if any node will do.
@@ -83,6 +105,12 @@ impl<'a> Placing<'a> {
             explain::away_from_data(room, task, name, &why)
         });
     }
+}
+
+/// Returns whether data affects where a service's tasks run: its own, or that of its followers.
+pub(super) fn has_claims(state: &State, spec: &ServiceSpec) -> bool {
+    let followers = state.followers_of(spec).into_iter().map(|follower| &*follower.spec);
+    followers.chain([spec]).any(|spec| claims::claims(spec).next().is_some())
 }
 
 /// Restricts a task to the nodes that have its data, and then to those that it prefers, as long as one of them fits.

@@ -2,18 +2,31 @@
 
 use crate::{
     networks::lacks_vip,
-    queries::contacts::Liveness,
+    queries::{contacts::Liveness, followers::tasks_following},
     state::{
         Change, State, Transaction,
         derived::tasks::{holds_node, is_live, is_lost},
     },
 };
-use proto::model::{NodeId, Service, SlotKey, TaskId, TaskState, TaskStatus, Timestamp};
+use proto::model::{
+    DesiredState, IdSource, NodeId, Service, SlotKey, TaskId, TaskState, TaskStatus, Timestamp,
+};
 use std::collections::BTreeMap;
 
 /// The scheduler needs separate rounds to preempt, to place, and to explain why the rest is pending.
 const ROUNDS_MAX: usize = 8;
 const UNSCHEDULED: &str = "waiting to be scheduled";
+
+/// IDs for tasks that exist only in a trial.
+#[derive(Default)]
+pub(crate) struct TrialIds(u128);
+
+impl IdSource for TrialIds {
+    fn next_bits(&mut self) -> u128 {
+        self.0 += 1;
+        self.0.wrapping_mul(0xda94_2042_e4dd_58b5_2545_f491_4f6c_dd1d)
+    }
+}
 
 /// Returns the node of each task that `changes` create, or why it would stay pending even after its predecessor has stopped.
 pub(crate) fn try_replacements(
@@ -37,6 +50,15 @@ pub(crate) fn try_replacements(
         message: message.clone(),
         at: now,
     }));
+    // Followers stop with their owners.
+    let stopped = changes.iter().filter_map(|change| match change {
+        Change::SetDesired { task, .. } => state.task(*task),
+        _ => None,
+    });
+    let followers = Vec::from_iter(stopped.flat_map(|task| tasks_following(state, task)).map(|task| task.id));
+    changes.extend(
+        followers.into_iter().map(|task| Change::SetDesired { task, desired: DesiredState::Shutdown }),
+    );
     let mut scratch = state.clone();
     let mut transactions = vec![Transaction::of(changes)];
     for round in 0..ROUNDS_MAX {
@@ -67,10 +89,11 @@ fn stop_predecessors(
     now: Timestamp,
 ) -> Transaction {
     let pending = state.tasks_unplaced().filter(|task| task.service == service.id);
-    let predecessors = pending.flat_map(|task| state.tasks_in(service.id, task.slot));
+    let predecessors = pending.flat_map(|task| state.tasks_in(service.id, task.slot)).map(AsRef::as_ref);
+    let predecessors = predecessors.flat_map(|task| tasks_following(state, task).chain([task]));
     let changes = decided.iter().flat_map(|transaction| &transaction.changes);
     let victims = changes.filter_map(|change| match change {
-        Change::PreemptTask { task, .. } => state.task(*task),
+        Change::PreemptTask { task, .. } => state.task(*task).map(AsRef::as_ref),
         _ => None,
     });
     let stopping = predecessors

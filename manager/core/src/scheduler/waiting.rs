@@ -159,6 +159,12 @@ impl<'a> News<'a> {
     fn concern(&self, group: Group<'_, '_>) -> bool {
         let (before, now, task) = (&self.last.state, self.state, group[0]);
         let Some(&largest) = self.last.largest.get(&kind(task)) else { return true };
+        // These depend on the specs and the data of several services.
+        if task.owner.is_some()
+            || [before, now].iter().any(|state| !state.followers_of(&task.spec).is_empty())
+        {
+            return true;
+        }
         let [was, is] = [before, now].map(|state| state.service(task.service));
         let spec = is.map_or(&*task.spec, |service| &service.spec);
         let priority = spec.priority;

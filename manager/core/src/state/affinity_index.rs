@@ -5,7 +5,7 @@ use super::State;
 use proto::model::{AffinityTo, Service, ServiceId, TasksOf};
 
 /// Whose tasks the rules of a service are about.
-fn followed(service: &Service) -> impl Iterator<Item = TasksOf> {
+fn targets(service: &Service) -> impl Iterator<Item = TasksOf> {
     let rules = &service.spec.task.rules;
     let of_others = rules.affinities.iter().chain(&rules.anti_affinities).filter_map(|it| match &it.to {
         AffinityTo::Tasks(tasks) => Some(tasks.clone()),
@@ -16,30 +16,30 @@ fn followed(service: &Service) -> impl Iterator<Item = TasksOf> {
 }
 
 impl State {
-    pub(super) fn index_follower(&mut self, service: &Service) {
+    pub(super) fn index_affinities(&mut self, service: &Service) {
         // The tasks of one that is being removed are on their way out.
-        for tasks in followed(service).filter(|_| !service.removing) {
-            self.followers.insert_mut((tasks, service.id));
+        for tasks in targets(service).filter(|_| !service.removing) {
+            self.affinities.insert_mut((tasks, service.id));
         }
     }
 
-    pub(super) fn forget_follower(&mut self, id: ServiceId) {
+    pub(super) fn forget_affinities(&mut self, id: ServiceId) {
         let Some(service) = self.services.get(&id).cloned() else { return };
-        for tasks in followed(&service) {
-            self.followers.remove_mut(&(tasks, id));
+        for tasks in targets(&service) {
+            self.affinities.remove_mut(&(tasks, id));
         }
     }
 
     /// Whether there are any.
-    pub(crate) fn has_followers(&self) -> bool {
-        !self.followers.is_empty()
+    pub(crate) fn has_affinities(&self) -> bool {
+        !self.affinities.is_empty()
     }
 
     /// The services whose rules are about these tasks.
-    pub(crate) fn followers_of(&self, tasks: &TasksOf) -> impl Iterator<Item = ServiceId> {
+    pub(crate) fn affinities_to(&self, tasks: &TasksOf) -> impl Iterator<Item = ServiceId> {
         let all = [ServiceId::from_bits(0), ServiceId::from_bits(u128::MAX)].map(|id| (tasks.clone(), id));
         let [first, last] = all;
-        self.followers.range(first..=last).map(|(_, id)| *id)
+        self.affinities.range(first..=last).map(|(_, id)| *id)
     }
 }
 
@@ -54,12 +54,12 @@ mod tests {
         let web = harness.create(service("web").affinity("service==db").max_per("node.labels.rack=1"));
         let of = |name: &str| TasksOf::Service(name.parse().unwrap());
         let followers =
-            |harness: &TestHarness, name| harness.state.followers_of(&of(name)).collect::<Vec<_>>();
+            |harness: &TestHarness, name| harness.state.affinities_to(&of(name)).collect::<Vec<_>>();
         assert_eq!((followers(&harness, "db"), followers(&harness, "web")), (vec![web], vec![web]));
         harness.update(web, |spec| spec.task.rules.affinities.clear());
         assert_eq!((followers(&harness, "db"), followers(&harness, "web")), (vec![], vec![web]));
         harness.remove(web);
         harness.settle();
-        assert!(!harness.state.has_followers());
+        assert!(!harness.state.has_affinities());
     }
 }

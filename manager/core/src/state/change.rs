@@ -442,6 +442,9 @@ pub struct NewTask {
     /// Why it takes the place of the one before it, if that is moved to spread tasks better.
     #[serde(default)]
     pub moved: Option<Box<Moved>>,
+    /// For a follower, the task whose namespaces it joins. `node` is that task's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<TaskId>,
 }
 
 /// What an applied transaction did to one object, for watchers.

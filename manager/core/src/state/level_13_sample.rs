@@ -68,12 +68,22 @@ pub(super) fn add(harness: &mut TestHarness) {
         start_after: None,
         at,
         moved: None,
+        owner: None,
     };
     harness.change(Change::CreatePreflight { task: Box::new(task), spec: spec("app:2").into() });
     for (slot, state, reason) in TASKS {
         let (task, slot, desired) = (task_id(slot), SlotKey::Replica(slot), DesiredState::Running);
-        let new =
-            NewTask { id: task, service: id, slot, node: None, desired, start_after: None, at, moved: None };
+        let new = NewTask {
+            id: task,
+            service: id,
+            slot,
+            node: None,
+            desired,
+            start_after: None,
+            at,
+            moved: None,
+            owner: None,
+        };
         harness.change(Change::CreateTask(new));
         harness.change(Change::AssignTask {
             task,

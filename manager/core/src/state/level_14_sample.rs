@@ -18,7 +18,7 @@ use crate::{
     updater::new_service,
 };
 use proto::model::{
-    BackupMode, BackupTarget, DesiredState, Id, ServiceScope, ServiceSpec, SlotKey, StackPatterns,
+    BackupMode, BackupTarget, DesiredState, Hook, Id, ServiceScope, ServiceSpec, SlotKey, StackPatterns,
 };
 use replication_core::{
     group::{Conversion, Disposal, Group, Stage},
@@ -28,7 +28,7 @@ use replication_core::{
 const STORAGE: [(&str, Storage); 2] = [("bound", Storage::HostDirectory), ("/moved", Storage::Moved)];
 
 /// Adds a scope, a substitute, a task with the health grace, route checks, host directories, a policy that covers them, a set with
-/// a history of damage, replication groups, and an operation with the fields of an undo, a clone and a stack.
+/// a history of damage, replication groups, a follower with hooks and a shared device, and an operation with the fields of an undo, a clone and a stack.
 pub(super) fn add(harness: &mut TestHarness) {
     let (id, at) = (Id::from_bits(14_000_000), harness.now);
     let spec = ServiceSpec { scope: scope(), ..service("substituted").build() };
@@ -42,11 +42,13 @@ pub(super) fn add(harness: &mut TestHarness) {
         start_after: Some(SUBSTITUTE_MARK),
         at,
         moved: None,
+        owner: None,
     }));
     add_storage(harness);
     add_backups(harness);
     add_release(harness);
     add_replication(harness);
+    add_follower(harness);
 }
 
 fn scope() -> ServiceScope {
@@ -56,7 +58,33 @@ fn scope() -> ServiceScope {
         outside_priority: 3,
         placement: stacks,
         restricts_host_gateway: true,
+        restricts_metrics: true,
     }
+}
+
+fn follower() -> ServiceSpec {
+    let mut spec = service("follower").joins("substituted").generic("gpu", 1).shares("gpu").build();
+    let (user, workdir) = (Some("app".into()), Some("/srv".into()));
+    let hook =
+        Hook { command: vec!["true".into()], user, workdir, env: vec!["A=b".into()], privileged: true };
+    (spec.task.container.post_start, spec.task.container.pre_stop) = (vec![hook.clone()], vec![hook]);
+    spec
+}
+
+fn add_follower(harness: &mut TestHarness) {
+    let (service, at) = (Id::from_bits(14_000_030), harness.now);
+    harness.change(Change::PutService(Box::new(new_service(service, follower(), at))));
+    harness.change(Change::CreateTask(NewTask {
+        id: Id::from_bits(14_000_031),
+        service,
+        slot: SlotKey::Replica(1),
+        node: None,
+        desired: DesiredState::Ready,
+        start_after: None,
+        at,
+        moved: None,
+        owner: Some(Id::from_bits(14_000_001)),
+    }));
 }
 
 fn add_storage(harness: &mut TestHarness) {
@@ -128,6 +156,7 @@ fn add_release(harness: &mut TestHarness) {
         start_after: None,
         at,
         moved: None,
+        owner: None,
     }));
     harness.change(Change::AssignTask { task, node, at, addresses: Vec::new(), generic: Default::default() });
 
@@ -189,6 +218,8 @@ fn add_replication(harness: &mut TestHarness) {
 pub(super) fn assert_present(state: &State) {
     assert!(state.services().any(|service| service.spec.scope == scope()));
     assert!(state.tasks().any(|task| is_substitute(task)));
+    let task = state.task(Id::from_bits(14_000_031)).unwrap();
+    assert_eq!((&*task.spec, task.owner), (&follower(), Some(Id::from_bits(14_000_001))));
     assert!(state.task(Id::from_bits(14_000_002)).unwrap().health_grace);
     let set = state.backups().set(Id::from_bits(14_000_003)).unwrap();
     assert_eq!((set.maintenance_failures, set.replacements.len()), (2, 1));

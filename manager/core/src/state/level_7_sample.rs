@@ -75,6 +75,7 @@ fn add_task_changes(harness: &mut TestHarness, store: ServiceId) {
         start_after: Some(AT),
         at: harness.now,
         moved: Some(Box::new(Moved { from: tasks[2].node.unwrap(), at: AT, reason: "uneven spread".into() })),
+        owner: None,
     }));
 }
 

@@ -17,6 +17,7 @@ mod concerns;
 mod damage_tests;
 pub mod derived;
 mod failures;
+mod followers;
 pub mod invariants;
 mod ipam_index;
 #[cfg(test)]
@@ -132,8 +133,10 @@ pub struct State {
     services_with_fixed_address: Set<ServiceId>,
     /// Services of which every node has a task.
     services_everywhere: Set<ServiceId>,
-    /// Services whose tasks are placed by where those of others are, by whose they are.
-    followers: Set<(TasksOf, ServiceId)>,
+    /// Services with placement rules about other tasks, by the target of the rule.
+    affinities: Set<(TasksOf, ServiceId)>,
+    /// Followers that are not being removed, by the name of their owner.
+    followers: Set<(Name, ServiceId)>,
     network_names: Map<Name, NetworkId>,
     payload_names: Map<(PayloadKind, PayloadName), PayloadId>,
     /// Secrets and configs that have several contents.

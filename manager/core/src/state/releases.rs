@@ -42,11 +42,11 @@ impl State {
 
     /// Returns the versions of a secret or config that the releases of its stack keep.
     pub(crate) fn released_versions(&self, payload: &Payload) -> Vec<u64> {
-        let history = self.owner_of(payload).and_then(|stack| self.history(stack.id));
+        let history = self.stack_owning(payload).and_then(|stack| self.history(stack.id));
         history.into_iter().flat_map(|it| it.versions_of(payload.id)).collect()
     }
 
-    fn owner_of(&self, payload: &Payload) -> Option<&Arc<Stack>> {
+    fn stack_owning(&self, payload: &Payload) -> Option<&Arc<Stack>> {
         let name = stack_of(&payload.spec.labels)?;
         self.stacks().find(|stack| stack.spec.name.as_str() == name)
     }
@@ -69,7 +69,7 @@ impl State {
 
     /// Keeps a secret or config that a deployment pruned, if a rollback can need it. One that a user removes is not kept.
     pub(super) fn keep_pruned(&mut self, payload: &Arc<Payload>) {
-        let owner = self.owner_of(payload).filter(|stack| stack.leaving_payloads.contains(&payload.id));
+        let owner = self.stack_owning(payload).filter(|stack| stack.leaving_payloads.contains(&payload.id));
         if let Some(stack) = owner.map(|stack| stack.id)
             && let Some(history) = self.releases.get_mut(&stack)
             && history.versions_of(payload.id).next().is_some()

@@ -105,6 +105,8 @@ struct BareTask {
     health_grace: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     required_volumes: SparseBox<Vec<String>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    owner: Option<TaskId>,
 }
 
 /// Says why a snapshot can't be taken in.
@@ -280,6 +282,7 @@ impl BareTask {
             preflight,
             health_grace,
             required_volumes,
+            owner,
         } = &**unusual;
         Self {
             id: *id,
@@ -300,6 +303,7 @@ impl BareTask {
             preflight: *preflight,
             health_grace: *health_grace,
             required_volumes: required_volumes.clone(),
+            owner: *owner,
         }
     }
 
@@ -323,6 +327,7 @@ impl BareTask {
             preflight,
             health_grace,
             required_volumes,
+            owner,
         } = self;
         Task {
             id,
@@ -345,6 +350,7 @@ impl BareTask {
                 preflight,
                 health_grace,
                 required_volumes,
+                owner,
             }
             .into(),
         }

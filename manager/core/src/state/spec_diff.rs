@@ -180,6 +180,7 @@ difference! {
             io: IoLimits = "disk limits",
             rules: PlacementRules = "placement rules",
             edge: bool,
+            follows: Option<proto::model::Follows> = "shared namespaces",
         }
         parts { container: ContainerDifference, }
         rest {}
@@ -220,6 +221,8 @@ difference! {
             tty: bool,
             stdin_open: bool = "stdin",
             kernel: Option<Box<KernelOptions>> = "kernel options",
+            post_start: Vec<proto::model::Hook> = "post-start hooks",
+            pre_stop: Vec<proto::model::Hook> = "pre-stop hooks",
         }
         parts {}
         rest {}

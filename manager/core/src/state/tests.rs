@@ -101,7 +101,17 @@ fn a_task_is_newer_than_those_before_it_in_its_slot_even_if_the_next_leaders_clo
     let an_hour_before = Timestamp(first.created_at.0 - 3_600_000);
     for id in (1..=2).map(Id::from_bits) {
         let (slot, desired, at) = (first.slot, DesiredState::Ready, an_hour_before);
-        let new = NewTask { id, service: web, slot, node: None, desired, start_after: None, at, moved: None };
+        let new = NewTask {
+            id,
+            service: web,
+            slot,
+            node: None,
+            desired,
+            start_after: None,
+            at,
+            moved: None,
+            owner: None,
+        };
         harness.change(Change::CreateTask(new));
     }
     let made = |id| harness.state.task(id).unwrap().created_at;

@@ -138,6 +138,10 @@ impl State {
     /// Notes that a task has changed.
     pub(super) fn touch_task(&mut self, task: &Task) {
         self.touch_networks_of_task(task);
+        // A follower's readiness decides whether its owner gets traffic.
+        if let Some(owner) = task.owner.and_then(|id| self.task(id)).cloned() {
+            self.touch_networks_of_task(&owner);
+        }
         self.touch_service(task.service);
     }
 
@@ -171,7 +175,10 @@ impl State {
         let uses = self.networks().filter(|network| uses_network(network, &service.spec));
         let of_tasks = self.tasks_of(id).flat_map(|task| &task.addresses).map(|address| address.network);
         let networks = uses.map(|network| network.id).chain(service.vips.keys().copied()).chain(of_tasks);
-        networks.collect::<Vec<_>>().into_iter().for_each(|network| self.touch(network));
+        let (networks, owner) =
+            (Vec::from_iter(networks), self.owner_of(&service.spec).map(|owner| owner.id));
+        networks.into_iter().for_each(|network| self.touch(network));
+        owner.into_iter().for_each(|owner| self.touch_networks_of_service(owner));
     }
 
     fn touch_networks_of_node(&mut self, id: NodeId) {

@@ -2,12 +2,12 @@
 
 use proto::model::{
     Autoscale, Availability, Cluster, ClusterId, ClusterSpec, Confinement, ContainerSpec, DesiredState,
-    EndpointMode, ImageUpdates, JobConfig, JoinTokens, ManagerStatus, Mount, MountKind, NetworkAttachment,
-    NetworkId, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus, Payload, PayloadUse,
-    PlacementStrategy, PortProtocol, Preemption, Priority, PublishedPort, RestartPolicy, Role, RolloutConfig,
-    RolloutOrder, RootCa, Route, Schedule, ServiceId, ServiceMode, ServiceSpec, SlotKey, Task, TaskId,
-    TaskSpec, TaskStatus, Timestamp, cluster::FEATURE_LEVEL, parse_device_choices, parse_generic_resources,
-    payload::PAYLOAD_MODE, stack::STACK_LABEL,
+    EndpointMode, Follows, ImageUpdates, JobConfig, JoinTokens, ManagerStatus, Mount, MountKind,
+    NetworkAttachment, NetworkId, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus, Payload,
+    PayloadUse, PlacementStrategy, PortProtocol, Preemption, Priority, PublishedPort, RestartPolicy, Role,
+    RolloutConfig, RolloutOrder, RootCa, Route, Schedule, ServiceId, ServiceMode, ServiceSpec, SlotKey, Task,
+    TaskId, TaskNetwork, TaskSpec, TaskStatus, Timestamp, cluster::FEATURE_LEVEL, parse_device_choices,
+    parse_generic_resources, payload::PAYLOAD_MODE, stack::STACK_LABEL,
 };
 use std::{collections::BTreeMap, net::Ipv4Addr, num::NonZeroU16, sync::Arc, time::Duration};
 
@@ -208,6 +208,21 @@ impl ServiceBuilder {
     /// Confines its containers so.
     pub fn confined(mut self, confinement: Confinement) -> Self {
         self.0.task.container.confinement = confinement;
+        self
+    }
+
+    /// Joins the network namespaces of another service.
+    pub fn joins(mut self, owner: &str) -> Self {
+        let owner = owner.parse().expect("a valid name");
+        self.0.task.follows =
+            Some(Follows { owner, network: true, pid: false, ipc: false, awaits_health: false });
+        self.0.task.network = TaskNetwork::None;
+        self
+    }
+
+    /// Lets other tasks use its devices of a kind.
+    pub fn shares(mut self, kind: &str) -> Self {
+        self.0.task.rules.shared_devices.insert(kind.to_owned());
         self
     }
 

@@ -73,8 +73,9 @@ impl<'a> NodeOccupancy<'a> {
         let own = others.iter().filter(|other| other.service == task.service && is_live(other)).count();
         let networks = networks_of(self.state, &task.spec).ok();
         let has_addresses = networks.is_some_and(|all| all.iter().all(|network| self.has_address(network)));
-        let is_open =
-            self.node.status.state == NodeState::Ready && self.node.spec.availability == Availability::Active;
+        // A follower runs wherever its owner still does.
+        let is_active = self.node.spec.availability == Availability::Active || task.owner.is_some();
+        let is_open = self.node.status.state == NodeState::Ready && is_active;
         let reasons = [
             (!is_open, "takes no tasks"),
             (!wants.constraints.iter().all(|it| holds(self.node, it)), "is not as a constraint has it"),

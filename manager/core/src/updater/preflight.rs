@@ -13,9 +13,9 @@
 
 use super::slot;
 use crate::{
-    orchestrator::new_task,
+    orchestrator::{followers, new_task},
     queries::{contacts::Liveness, placement, slots::SlotTasks},
-    scheduler,
+    scheduler::{self, TrialIds},
     state::{
         Change, State,
         derived::tasks::{holds_node, is_lost, runs},
@@ -67,11 +67,18 @@ pub(super) fn check(
     let mut placed: Vec<(SlotKey, NodeId)> = Vec::new();
     // A slot that stays frees nothing, so the others are tried again without it.
     while placed.len() < slots.len() {
-        let mut ids = TrialIds(0);
+        let mut ids = TrialIds::default();
         let changes = slots
             .iter()
             .flat_map(|tasks| slot::begin(state, service, tasks, RolloutOrder::StopFirst, now, &mut ids).0);
-        let outcomes = scheduler::try_replacements(state, service, changes.collect(), now, liveness);
+        let mut outcomes = scheduler::try_replacements(state, service, changes.collect(), now, liveness);
+        // A follower that does not fit moves its owner, one slot at a time.
+        if let Some(owner) = state.owner_of(&service.spec)
+            && let Some((&slot, outcome)) = outcomes.iter_mut().find(|(_, outcome)| outcome.is_err())
+            && let Some(node) = followers::other_node(state, owner, slot, now, liveness)
+        {
+            *outcome = Ok(node);
+        }
         slots.retain(|slot| outcomes.get(&slot.key).is_some_and(Result::is_ok));
         let is_final = slots.len() == outcomes.len();
         for (slot, outcome) in outcomes {
@@ -89,17 +96,6 @@ pub(super) fn check(
         obstacles.extend(pulls.into_iter().map(|(slot, node)| (slot, Obstacle::Image(node))));
     }
     obstacles
-}
-
-/// IDs for tasks that exist only in a trial.
-#[derive(Default)]
-pub(crate) struct TrialIds(u128);
-
-impl IdSource for TrialIds {
-    fn next_bits(&mut self) -> u128 {
-        self.0 += 1;
-        self.0.wrapping_mul(0xda94_2042_e4dd_58b5_2545_f491_4f6c_dd1d)
-    }
 }
 
 /// Whether a task of the service holds the image on the node. Under pressure, only a task of the new spec shows that the node can

@@ -10,6 +10,7 @@ use crate::{
     orchestrator::{handover::late_at, replace},
     queries::{
         failover::is_substitute,
+        followers,
         slots::{SlotTasks, age},
     },
     state::{Change, State},
@@ -133,7 +134,12 @@ impl Observer<'_> {
             // Replaced because of its node, not because of itself.
             _ if task.desired > DesiredState::Running => self.follow(slot, tried),
             _ if !is_substitute(task) && slot.live().any(is_substitute) => self.follow(slot, tried),
-            TaskState::Running => Some(self.watch(task, runs.unwrap_or(self.moment.now))),
+            TaskState::Running if runs.is_none() && followers::have_failed(self.state, task) => {
+                Some(SlotProgress::Done { at: self.moment.now, failed: true })
+            }
+            TaskState::Running if runs.is_some() || followers::are_ready(self.state, task) => {
+                Some(self.watch(task, runs.unwrap_or(self.moment.now)))
+            }
             _ => Some(self.wait(task, tried)),
         }
     }

@@ -10,17 +10,15 @@ use crate::{
     Decision,
     decision::unchanged,
     moment::Moment,
-    orchestrator::{global, handover::late_at, order_in},
+    orchestrator::{followers::awaits_owner, global, handover::late_at, order_in},
     queries::{
         budget::{Budget, is_available},
         contacts::Liveness,
+        followers::scaled_by,
         slots::{SlotTasks, Slots},
     },
     scope::Scope,
-    state::{
-        Change, Expect, State,
-        derived::{services, tasks::is_live},
-    },
+    state::{Change, Expect, State, derived::tasks::is_live},
 };
 use proto::model::{
     Availability, BegunSlots, IdSource, Rollout, RolloutConfig, RolloutCounts, RolloutOrder, RolloutState,
@@ -321,7 +319,10 @@ impl<'a> View<'a> {
         let service = self.service;
         let tasks = tasks_in(state, service, key);
         let slot = SlotTasks { key, tasks: &tasks };
-        if is_bound(state, service, &slot) || !can_begin(state, service, &slot) {
+        if is_bound(state, service, &slot)
+            || awaits_owner(state, service, key)
+            || !can_begin(state, service, &slot)
+        {
             return None;
         }
         let order = order_in(state, service, key, self.config.order);
@@ -345,7 +346,7 @@ impl<'a> View<'a> {
         let tasks = tasks_in(state, self.service, first);
         let is_kept_up = is_available(state, &SlotTasks { key: first, tasks: &tasks })
             && order_in(state, self.service, first, self.config.order) == RolloutOrder::StopFirst;
-        let is_stuck = is_kept_up && services::spare(state, self.service) == Some(0);
+        let is_stuck = is_kept_up && Budget::of(state, self.service).is_used_up();
         is_stuck.then(|| self.rollout.stuck_since.unwrap_or(self.moment.now))
     }
 
@@ -363,8 +364,8 @@ impl<'a> View<'a> {
 
 /// Whether a service has no task and is to get some: one that is idle does as it is updated.
 fn awaits_tasks(state: &State, service: &Service) -> bool {
-    let is_to_have_some =
-        service.spec.idle().is_some() || service.replicas().is_some_and(|wanted| wanted > 0);
+    let replicas = scaled_by(state, service).replicas();
+    let is_to_have_some = service.spec.idle().is_some() || replicas.is_some_and(|wanted| wanted > 0);
     let is_given_up = !service.restarts.is_empty();
     is_to_have_some && !is_given_up && !state.tasks_of(service.id).any(|task| is_live(task))
 }
@@ -383,6 +384,7 @@ fn is_bound(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
 /// Whether the slot's task may be replaced: a global one is not stopped while its node would not take the new one.
 pub(super) fn can_begin(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
     match slot.key {
+        SlotKey::Node(node) if service.spec.task.follows.is_some() => !state.is_away(node),
         SlotKey::Replica(_) => true,
         SlotKey::Node(node) => state.node(node).is_some_and(|node| global::takes(node, &service.spec)),
     }

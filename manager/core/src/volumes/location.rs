@@ -7,6 +7,7 @@ use super::{Sharing, pending_adoption, sharing::must_spread};
 use crate::{
     queries::{
         backups::{is_restorable, set_of},
+        followers::companions,
         host_directories::root_of,
         placement,
     },
@@ -61,12 +62,24 @@ fn recovery(name: &str, has_snapshot: &bool) -> String {
     }
 }
 
-/// Returns where the next task of a slot finds its data.
+/// Returns where the next task of a slot finds its data, and its followers theirs.
 pub(crate) fn locate<'a>(
     sharing: &Sharing<'a>,
     spec: &ServiceSpec,
     slot: SlotKey,
 ) -> Result<Location<'a>, Missing> {
+    let mut location = locate_one(sharing, spec, slot)?;
+    for follower in sharing.state.followers_of(spec) {
+        let Location { required, preferred, .. } = locate_one(sharing, &follower.spec, slot)?;
+        if let Some((name, nodes)) = required {
+            location.require(sharing.state, &name, nodes)?;
+        }
+        location.preferred.extend(preferred);
+    }
+    Ok(location)
+}
+
+fn locate_one<'a>(sharing: &Sharing<'a>, spec: &ServiceSpec, slot: SlotKey) -> Result<Location<'a>, Missing> {
     let (state, mut location) = (sharing.state, Location::default());
     let mut moves = false;
     for (source, home) in state.homes_of(spec, slot) {
@@ -107,7 +120,10 @@ pub(crate) fn locate<'a>(
             .extend(state.volumes_named(&name).filter(|it| it.status == Status::Abandoned).map(|it| it.node));
     }
     location.group = sharing.group(spec);
-    for member in location.group.clone() {
+    // `locate` finds the data of followers by slot, and a follower's node is its owner's in any case.
+    let companions = companions(state, spec);
+    let is_companion = |member: &ServiceSpec| companions.iter().any(|it| it.spec.name == member.name);
+    for member in location.group.clone().into_iter().filter(|member| !is_companion(member)) {
         for claim in claims(member)
             .filter(|it| state.dispensable_home(member, first_slot(member), it.source).is_none())
         {
@@ -333,7 +349,7 @@ pub(crate) fn is_settled(state: &State, spec: &ServiceSpec, slot: SlotKey) -> bo
 }
 
 /// Lists the first few nodes with a copy by hostname.
-pub(super) fn hostnames(state: &State, name: &str, nodes: &Nodes) -> String {
+pub(crate) fn hostnames(state: &State, name: &str, nodes: &Nodes) -> String {
     const LISTED_MAX: usize = 5;
     let of = |&node: &NodeId| {
         let recorded =

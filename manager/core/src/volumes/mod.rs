@@ -28,7 +28,7 @@ mod warnings;
 
 pub use anonymous::unwritten_nodes;
 pub(crate) use anonymous::{adoption_source, is_left_behind, pending_adoption};
-pub(crate) use location::{Location, Nodes, is_settled, locate, stand_ins};
+pub(crate) use location::{Location, Nodes, hostnames, is_settled, locate, stand_ins};
 pub use observation::{Observation, observe};
 pub use rebinding::has_failed_over;
 pub(crate) use removal::check_unneeded;

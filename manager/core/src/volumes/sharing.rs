@@ -2,7 +2,7 @@
 
 use super::Nodes;
 use crate::{
-    queries::failover::is_lost_replica,
+    queries::{failover::is_lost_replica, followers::companions},
     state::{
         State,
         derived::{
@@ -112,18 +112,18 @@ impl<'a> Sharing<'a> {
         sharers
     }
 
-    /// Returns the partners of a service, transitively.
+    /// Returns the partners of a service, its owner and its followers, transitively.
     pub(super) fn group(&self, spec: &ServiceSpec) -> Vec<&'a ServiceSpec> {
         let (mut group, mut names, mut members) = (Vec::new(), BTreeSet::new(), BTreeSet::from([&spec.name]));
         let mut queue = vec![spec];
         while let Some(member) = queue.pop() {
             let own = claims(member).flat_map(|claim| self.names(claim.source, member, first_slot(member)));
-            for name in own.filter(|name| names.insert(name.clone())) {
-                for partner in self.partners(member, &name) {
-                    if members.insert(&partner.name) {
-                        group.push(partner);
-                        queue.push(partner);
-                    }
+            let partners =
+                own.filter(|name| names.insert(name.clone())).flat_map(|name| self.partners(member, &name));
+            for partner in partners.chain(companions(self.state, member).into_iter().map(|it| &*it.spec)) {
+                if members.insert(&partner.name) {
+                    group.push(partner);
+                    queue.push(partner);
                 }
             }
         }

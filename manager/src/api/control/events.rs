@@ -21,7 +21,7 @@ impl ControlService {
         &self,
         request: WatchEventsRequest,
     ) -> Result<Answers<ClusterEvents>, Status> {
-        let WatchEventsRequest { since, until, after } = request;
+        let WatchEventsRequest { since, until, after, .. } = request;
         let state = self.state().await?;
         let term = self.leadership.my_term().ok_or_else(leader_changing)?;
         let start = match (after, since) {

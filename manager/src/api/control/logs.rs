@@ -136,7 +136,7 @@ mod tests {
     use manager_core::testing::{TestHarness, node, service};
 
     #[test]
-    fn a_service_that_is_followed_has_new_tasks_until_it_is_removed() {
+    fn a_service_that_is_affinity_target_has_new_tasks_until_it_is_removed() {
         let mut harness = TestHarness::new();
         harness.add(node(1));
         let web = harness.create(service("web").replicas(1));

@@ -303,7 +303,9 @@ fn counted(state: &State, service: &Service, converted: wire::Service) -> wire::
         wanted += u32::from(task.is_runnable() && task.desired == DesiredState::Running);
     }
     let wanted = match service.spec.mode {
-        ServiceMode::Replicated { .. } => service.replicas().unwrap_or(0),
+        ServiceMode::Replicated { .. } => {
+            state.owner_of(&service.spec).map_or(service, Arc::as_ref).replicas().unwrap_or(0)
+        }
         // As many as there are nodes that fit, which is as many as the orchestrator has made.
         ServiceMode::Global | ServiceMode::GlobalJob => wanted,
         ServiceMode::ReplicatedJob { .. } if service.job.as_ref().is_none_or(|run| run.end.is_some()) => 0,

@@ -19,6 +19,7 @@ use manager_core::{
     replication::declare_policies as declare_replication,
     requests::{
         stack::{self, Action, Applied, NewIds, StackChange, StackObject},
+        tool_warnings::tool_warnings,
         ttl,
     },
     stacks,
@@ -372,12 +373,14 @@ pub(super) fn answer(
         .ok_or_else(|| Status::not_found("the stack was removed during the request"))?;
     let found = names.iter().filter_map(|name| state.service_named(name));
     let release = state.releases(stack.id).iter().find(|it| Some(it.number) == release);
+    let deployed = names.iter().filter_map(|name| whole.state.service_named(name));
+    let tools = deployed.flat_map(|service| tool_warnings(&whole.state, &service.spec));
     Ok(ApplyStackResponse {
         release: release.map(|release| releases::view(state, release)),
         stack: Some(view(state, stack)),
         warnings: control.redacted(
             &whole.state,
-            [unprobed, manager_core::volumes::warnings(&whole.state, names)].concat(),
+            [unprobed, manager_core::volumes::warnings(&whole.state, names), tools.collect()].concat(),
         ),
         changes,
         services: found.map(|service| services::view(state, service)).collect(),

@@ -5,11 +5,12 @@ use crate::rpc::status::of_propose;
 use manager_core::{
     authz::{note_volumes, scope_warning},
     queries::find,
+    requests::tool_warnings::tool_warnings,
     state::derived::claims::{has_data, host_paths},
     volumes::{unprobed_warnings, unwritten_nodes, warnings},
 };
 use proto::{
-    model::{NodeId, ServiceId, ServiceSpec, UserRole},
+    model::{NodeId, ServiceId, ServiceSpec, UserRole, docker_data, host_path::normalize},
     wire,
 };
 use std::{collections::BTreeSet, slice};
@@ -24,7 +25,9 @@ impl ControlService {
         if !specs.iter().copied().any(has_data) {
             return Ok(None);
         }
-        let mut paths: BTreeSet<String> = specs.into_iter().flat_map(host_paths).collect();
+        let mut paths: BTreeSet<String> = specs.iter().copied().flat_map(host_paths).collect();
+        // For the warning about empty ones.
+        paths.extend(specs.iter().flat_map(|spec| docker_data::paths(&spec.task.container)).map(normalize));
         // Only admins may add bind mounts, so others must not learn which paths exist.
         if self.person().is_some_and(|user| user.level < UserRole::Admin) {
             paths = &self.volumes.mounted_paths() & &paths;
@@ -66,15 +69,22 @@ impl ControlService {
         Ok(None)
     }
 
-    /// Returns the warnings of a refresh, followed by those about a service's data and scope.
+    /// Returns the warnings of a refresh, followed by those about a service's data, scope and tools.
     pub(super) fn placement_warnings(&self, id: ServiceId, unprobed: Option<Vec<String>>) -> Vec<String> {
         let state = self.store.latest();
         let service = state.service(id).filter(|service| has_data(&service.spec));
         let own = service.map(|service| warnings(&state, slice::from_ref(&service.spec.name)));
         let scope = state.service(id).and_then(|service| scope_warning(&service.spec));
+        let tools = state.service(id).map(|service| tool_warnings(&state, &service.spec));
         self.redacted(
             &state,
-            [unprobed.unwrap_or_default(), own.unwrap_or_default(), Vec::from_iter(scope)].concat(),
+            [
+                unprobed.unwrap_or_default(),
+                own.unwrap_or_default(),
+                Vec::from_iter(scope),
+                tools.unwrap_or_default(),
+            ]
+            .concat(),
         )
     }
 }

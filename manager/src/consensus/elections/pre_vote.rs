@@ -124,11 +124,11 @@ impl PreVoter {
     /// Whether this manager leads and can go on doing so.
     fn leads(&self) -> bool {
         let is_leader = self.raft.server_metrics().borrow().state == ServerState::Leader;
-        is_leader && !self.resigns.load(Ordering::Relaxed) && !self.is_stuck() && self.has_followers()
+        is_leader && !self.resigns.load(Ordering::Relaxed) && !self.is_stuck() && self.has_affinities()
     }
 
     /// Whether a majority answers this manager. One that was started just now has not asked them yet.
-    fn has_followers(&self) -> bool {
+    fn has_affinities(&self) -> bool {
         let answers = |id: &RaftId| *id == self.me || self.network.contacts.within(*id, ANSWERED_TIME);
         let groups = self.groups();
         let answering: BTreeSet<RaftId> = groups.iter().flatten().copied().filter(answers).collect();

@@ -57,6 +57,7 @@ fn pack(change: &Change) -> Packed<'_> {
             start_after: None,
             at,
             moved: None,
+            owner: None,
         }) => Packed::Create(id.bits(), service.bits(), *slot, *at),
         Change::AssignTask { task, node, at, addresses, generic }
             if addresses.is_empty() && generic.is_empty() =>
@@ -96,6 +97,7 @@ fn unpack(packed: Packed<'_>) -> Change {
             start_after: None,
             at,
             moved: None,
+            owner: None,
         }),
         Packed::Assign(task, node, at) => {
             let (task, node) = (Id::from_bits(task), Id::from_bits(node));

@@ -70,7 +70,17 @@ fn encoded_entries() -> AppendEntriesRequest<TypeConfig> {
     let (task, service, node) = (TaskId::from_bits(5), ServiceId::from_bits(6), NodeId::from_bits(u128::MAX));
     let (slot, at) = (SlotKey::try_from("2".to_owned()).unwrap(), Timestamp(1_000));
     let desired = DesiredState::Running;
-    let new = NewTask { id: task, service, slot, node: None, desired, start_after: None, at, moved: None };
+    let new = NewTask {
+        id: task,
+        service,
+        slot,
+        node: None,
+        desired,
+        start_after: None,
+        at,
+        moved: None,
+        owner: None,
+    };
     let status = TaskStatus {
         state: TaskState::Running,
         message: "started".into(),

@@ -105,7 +105,7 @@ fn a_container_can_have_a_longer_name_than_a_service() {
     let named = |length| wire::ServiceSpec { name: "a".repeat(length), ..spec(wire::TaskNetwork::Node, &[]) };
     let name = container_request(named(253), Default::default(), false).unwrap().spec.name;
     assert_eq!(serde_json::from_value::<Name>("a".repeat(253).into()).unwrap(), name);
-    assert!(name.as_str().parse::<Name>().is_err());
+    assert!(Name::of_service(name.as_str()).is_err());
     let error = container_request(named(254), Default::default(), false).unwrap_err().to_string();
     assert!(error.contains("at most 253 characters"), "{error}");
 }

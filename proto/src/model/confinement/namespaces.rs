@@ -30,7 +30,9 @@ pub enum CgroupNamespace {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NamespaceError {
     /// The containers of a service are on different nodes.
-    #[error("`{0}` is not supported, because the other container may be on another node: {1}")]
+    #[error(
+        "`{0}` is not supported, because the other container may be on another node: {1}; in a Compose file, `pid` and `ipc` accept service:NAME"
+    )]
     OfContainer(String, &'static str),
     /// Another container would have to find it.
     #[error(

@@ -82,6 +82,8 @@ fields! {
         SECRET: "task.container.secrets", "--secret";
         CONFIG: "task.container.configs", "--config";
         KERNEL: "task.container.kernel", "KernelOptions";
+        POST_START: "task.container.post_start", "PostStart";
+        PRE_STOP: "task.container.pre_stop", "PreStop";
         INIT: "task.container.init", "--init";
         PRIVILEGED: "task.container.confinement.privileged", "--privileged";
         DEVICE: "task.container.confinement.devices", "--device";
@@ -106,6 +108,8 @@ fields! {
         RESERVE_PIDS: "task.reservations.pids", "--reserve-pids";
         GENERIC_RESOURCE: "task.generic", "--generic-resource";
         NAMED_DEVICE: "task.devices", "--device";
+        SHARED_DEVICE: "task.shared_devices", "SharedDevices";
+        FOLLOWS: "task.follows", "Follows";
         BLKIO_WEIGHT: "task.io.weight", "--blkio-weight";
         IO_RATE: "task.io.rates", "--device-read-bps";
         RESTART_CONDITION: "task.restart.condition", "--restart-condition";

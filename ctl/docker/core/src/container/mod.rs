@@ -12,6 +12,7 @@ pub mod create;
 pub mod endpoint;
 pub mod file;
 mod filter;
+mod hook;
 pub mod host;
 pub mod inspect;
 mod kernel_options;
@@ -92,6 +93,10 @@ pub struct ContainerSpec {
     capability_drop: Vec<String>,
     #[serde(skip_serializing_if = "crate::omit::empty")]
     kernel_options: Option<kernel_options::KernelOptions>,
+    #[serde(skip_serializing_if = "crate::omit::empty")]
+    post_start: Vec<hook::Hook>,
+    #[serde(skip_serializing_if = "crate::omit::empty")]
+    pre_stop: Vec<hook::Hook>,
     #[serde(flatten)]
     confinement: Confinement,
 }
@@ -181,6 +186,8 @@ impl From<wire::ContainerSpec> for ContainerSpec {
             capability_add: capabilities(&container.cap_add),
             capability_drop: capabilities(&container.cap_drop),
             kernel_options: container.kernel.map(Into::into),
+            post_start: container.post_start.into_iter().map(Into::into).collect(),
+            pre_stop: container.pre_stop.into_iter().map(Into::into).collect(),
             confinement: container.confinement.unwrap_or_default().into(),
         }
     }

@@ -43,6 +43,8 @@ impl ContainerSpec {
             tty: self.tty,
             stdin_open: self.open_stdin,
             kernel: self.kernel_options.map(Into::into),
+            post_start: self.post_start.into_iter().map(Into::into).collect(),
+            pre_stop: self.pre_stop.into_iter().map(Into::into).collect(),
         }
     }
 }

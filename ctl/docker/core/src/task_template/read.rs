@@ -1,6 +1,6 @@
 //! The way back: what clients say of each task.
 
-use super::{Amounts, LogDriver, Network, Platform, Preference, RestartPolicy, TaskTemplate};
+use super::{Amounts, Follows, LogDriver, Network, Platform, Preference, RestartPolicy, TaskTemplate};
 use crate::{
     generic_resource::GenericResource,
     options::{log_driver, log_options},
@@ -50,6 +50,14 @@ impl TaskTemplate {
             tolerations: self.placement.tolerations,
             strategy: self.placement.strategy,
             edge: false,
+            shared_devices: self.placement.shared_devices,
+            follows: self.follows.map(|Follows { owner, network, pid, ipc, awaits_health }| wire::Follows {
+                owner,
+                network,
+                pid,
+                ipc,
+                awaits_health,
+            }),
         }
     }
 }

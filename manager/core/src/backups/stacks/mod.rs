@@ -107,7 +107,7 @@ pub(super) fn name_of(state: &State, stack: &str) -> String {
 
 fn accessible(state: &State, user: Option<&User>, stack: &str) -> Result<String, BackupError> {
     let name = name_of(state, stack);
-    if name.parse::<Name>().is_err() {
+    if Name::short(&name).is_err() {
         return Err(BackupError::Invalid("invalid stack name: list the stacks with `shoal stack ls`"));
     }
     if owns(user, &Owner::Stack(name.clone())) {

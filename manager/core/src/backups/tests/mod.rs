@@ -11,9 +11,9 @@ mod stacks;
 
 use super::*;
 use crate::{
+    scheduler::TrialIds,
     state::records::backups::{BackupSet, Operation, OperationId, Phase, Snapshot},
     testing::{ServiceBuilder, TestHarness, node, service},
-    updater::preflight::TrialIds,
 };
 use proto::{
     model::{Id, NodeId, ServiceId, TaskState, Timestamp, TokenDigest, User, UserRole},

@@ -53,6 +53,18 @@ impl News {
                 now.tasks_of(id).for_each(|task| news.add(task));
             }
         }
+        // The readiness of one task's followers can change which of the owner's tasks get traffic.
+        let changed =
+            now.tasks_since(before).filter_map(|(was, is)| is.or(was)).filter(|task| task.owner.is_some());
+        let services = changed.map(|task| task.service).chain(news.services.iter().copied());
+        let owners = services.flat_map(|id| {
+            [before, now]
+                .into_iter()
+                .filter_map(move |state| Some(state.owner_of(&state.service(id)?.spec)?.id))
+        });
+        for id in owners.collect::<BTreeSet<_>>() {
+            now.tasks_of(id).for_each(|task| news.add(task));
+        }
         for node in news.nodes.clone() {
             now.tasks_on(node).for_each(|task| news.add(task));
         }

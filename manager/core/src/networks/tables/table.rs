@@ -3,7 +3,7 @@
 use super::{containers, news::Affected};
 use crate::{
     networks::{data_path, holds_in},
-    queries::backends::is_backend,
+    queries::{backends::is_backend, followers},
     state::{
         Map, State,
         derived::{services::uses_network, tasks::holds_node},
@@ -73,7 +73,9 @@ impl Table {
         let (mut endpoints, mut by_hand) =
             known.map(|known| (known.endpoints.clone(), known.by_hand.clone())).unwrap_or_default();
         self.draining.retain(|task, _| !endpoints.contains_key(task));
-        for &id in tasks {
+        let is_owner = state.service(id).is_some_and(|service| !state.followers_of(&service.spec).is_empty());
+        let siblings = Vec::from_iter(endpoints.keys().copied().filter(|_| is_owner));
+        for &id in tasks.iter().chain(&siblings) {
             endpoints.remove(&id);
             by_hand.remove(&id);
             let Some((task, found)) =
@@ -83,6 +85,9 @@ impl Table {
             };
             endpoints.insert(id, found);
             by_hand.extend(task.connection(network.id).map(|connection| (id, connection.aliases.clone())));
+        }
+        if is_owner {
+            prefer_ready_followers(state, &mut endpoints);
         }
         // One that leaves the network is in it as long as one of its tasks is. One that is being removed has given its name up.
         let is_in = |service: &&Arc<Service>| {
@@ -258,6 +263,17 @@ fn endpoint(state: &State, network: &Network, task: &Task) -> Option<NetworkEndp
     // Names are not resolved in the ingress network.
     let hostname = described.filter(|_| !network.spec.ingress).and_then(|node| hostname(task, node));
     Some(NetworkEndpoint { slot: task.slot, number, node, state, hostname, task_version })
+}
+
+/// Takes the tasks whose followers are not ready out of the balancing, unless no other would be left. One failing application
+/// must not take down all others behind the same VPN, and a follower may need to reach its owner by name to become ready.
+fn prefer_ready_followers(state: &State, endpoints: &mut BTreeMap<TaskId, NetworkEndpoint>) {
+    let is_ready = |id: TaskId| state.task(id).is_some_and(|task| followers::are_ready(state, task));
+    let serving = endpoints.iter_mut().filter(|(_, endpoint)| endpoint.serves());
+    let (ready, unready): (Vec<_>, Vec<_>) = serving.partition(|(id, _)| is_ready(**id));
+    if !ready.is_empty() {
+        unready.into_iter().for_each(|(_, endpoint)| endpoint.state = EndpointState::Draining);
+    }
 }
 
 /// Returns the host name that a task's service sets, expanded as the task's node expands it.

@@ -20,6 +20,7 @@ use crate::{
     moment::Moment,
     queries::{
         budget::Budget,
+        followers::by_owner,
         replication::was_killed_on_device,
         slots::{SlotTasks, age},
     },
@@ -42,8 +43,10 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn
         let mut budget = None;
         for slot in scope.slots(state, service.id).iter() {
             decision.turn_to_slot(service.id, slot.key);
-            // What has to leave a node that takes no tasks is not replaced there.
+            // A global task is not replaced on a node that takes no tasks.
+            let is_follower = service.spec.task.follows.is_some();
             let in_place = match slot.key {
+                _ if is_follower => true,
                 SlotKey::Replica(_) => true,
                 SlotKey::Node(node) => {
                     state.node(node).is_some_and(|node| global::may_fill(state, node, service))
@@ -54,6 +57,12 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn
             }
             match held_until(state, service, &slot, moment) {
                 Some(at) => decision.wake(at),
+                None if is_follower => {
+                    for tasks in &by_owner(&slot) {
+                        let slot = SlotTasks { key: slot.key, tasks };
+                        settle(state, service, &slot, &mut budget, moment.now, ids, &mut decision);
+                    }
+                }
                 None => settle(state, service, &slot, &mut budget, moment.now, ids, &mut decision),
             }
         }

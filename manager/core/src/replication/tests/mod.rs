@@ -7,8 +7,8 @@ mod first_start;
 use super::*;
 use crate::{
     backups::BackupError,
+    scheduler::TrialIds,
     testing::{ServiceBuilder, TestHarness, node, service},
-    updater::preflight::TrialIds,
 };
 use proto::{
     model::{ServiceId, TaskState},

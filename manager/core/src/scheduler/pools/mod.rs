@@ -42,7 +42,7 @@ pub(super) enum Source {
 /// Whether a pool has all that matters to the choice. Whatever `filter` and `spread` look at has to be among [`Wishes`], be found out by
 /// `filter::check_room`, or be named here.
 fn is_plain(need: &Need<'_>) -> bool {
-    need.scarce.is_empty() && need.data.is_none() && !need.rules.packs
+    need.scarce.is_empty() && need.data.is_none() && !need.rules.packs && need.followers.is_empty()
 }
 
 impl Default for Pools<'_> {

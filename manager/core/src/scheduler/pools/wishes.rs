@@ -6,7 +6,7 @@ use crate::{
     state::{host_ports, invariants::ports::PortNumber},
 };
 use proto::model::{Constraint, DeviceChoices, NetworkId, Platform, Preference, TaskSpec, Toleration};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What tasks ask of a node, what they spread over, and what else has to be known of it for their rules.
 #[derive(PartialEq)]
@@ -20,10 +20,12 @@ pub(super) struct Wishes<'a> {
     networks: Vec<NetworkId>,
     generic: &'a BTreeMap<String, u64>,
     devices: &'a DeviceChoices,
+    shared_devices: &'a BTreeSet<String>,
     ports: Vec<PortNumber>,
     is_routed: bool,
     has_newer_routes: bool,
     has_kernel_options: bool,
+    has_hooks: bool,
     is_edge: bool,
     pub traits: Vec<Trait<'a>>,
 }
@@ -44,10 +46,12 @@ impl<'a> Wishes<'a> {
             networks: need.networks.iter().map(|network| network.id).collect(),
             generic: &spec.generic,
             devices: &spec.rules.devices,
+            shared_devices: &spec.rules.shared_devices,
             ports: host_ports(need.spec).collect(),
             is_routed: need.spec.is_routed(),
             has_newer_routes: need.spec.routes.iter().any(|route| route.level_13_option().is_some()),
             has_kernel_options: need.spec.task.container.kernel.is_some(),
+            has_hooks: spec.container.has_hooks(),
             is_edge: spec.edge,
             traits,
         }

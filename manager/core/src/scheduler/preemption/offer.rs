@@ -95,7 +95,8 @@ fn candidates<'a>(
     for &task in tasks {
         // The service's current priority counts, because changing it replaces no task.
         let Some(service) = state.service(task.service) else { continue };
-        if !outranks(spec, &service.spec) {
+        // A follower's replacement would be placed first, on the same node. It stops only with its owner.
+        if !outranks(spec, &service.spec) || task.owner.is_some() {
             continue;
         }
         let is_kept_up = preemption.spare(state, service).is_some_and(|spare| {

@@ -217,6 +217,7 @@ impl State {
         if matches!(service.spec.mode, ServiceMode::Global | ServiceMode::GlobalJob) {
             self.services_everywhere.insert_mut(service.id);
         }
+        self.index_affinities(service);
         self.index_follower(service);
     }
 
@@ -225,6 +226,7 @@ impl State {
         self.services_autoscaled.remove_mut(&id);
         self.services_with_fixed_address.remove_mut(&id);
         self.services_everywhere.remove_mut(&id);
+        self.forget_affinities(id);
         self.forget_follower(id);
         if let Some(service) = self.services.get(&id)
             && self.service_names.get(&service.spec.name) == Some(&id)
@@ -261,5 +263,7 @@ fn are_indexed_alike(one: &Service, other: &Service) -> bool {
         )
     };
     let (spec, others) = (&one.spec, &other.spec);
-    flags(one) == flags(other) && spec.name == others.name && spec.task.rules == others.task.rules
+    flags(one) == flags(other)
+        && spec.name == others.name
+        && (&spec.task.rules, &spec.task.follows) == (&others.task.rules, &others.task.follows)
 }

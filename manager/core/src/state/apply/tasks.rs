@@ -31,6 +31,7 @@ impl State {
             start_after: new.start_after,
             moved: new.moved.clone(),
             preflight: preflight.is_some(),
+            owner: new.owner,
             ..TaskExtras::default()
         };
         let task = Arc::new(Task {

@@ -2,6 +2,7 @@
 
 use super::volume_binding::{is_of_one_slot, is_of_one_task, kept, shown};
 use crate::state::State;
+use proto::model::docker_data;
 use proto::model::{
     Mount, MountKind, Name, ServiceMode, ServiceSpec, SlotKey, Template, cluster::STORAGE_LEVEL,
     host_path::normalize, mount_options::ANYWHERE_LABEL,
@@ -33,6 +34,11 @@ pub(crate) struct Claim<'a> {
 impl<'a> Claim<'a> {
     /// Returns the claim of a mount, if it has one.
     pub fn of(mount: &'a Mount) -> Option<Self> {
+        Self::before_storage_level(mount).filter(|claim| !docker_data::is_volumes(claim.source))
+    }
+
+    /// Like [`Claim::of`], but Docker's directory of volumes still counts as application data.
+    fn before_storage_level(mount: &'a Mount) -> Option<Self> {
         match &mount.kind {
             MountKind::Bind { source, options } => {
                 let is_system = SYSTEM_PATHS.iter().any(|system| Path::new(source).starts_with(system));
@@ -66,8 +72,11 @@ pub(crate) fn claims(spec: &ServiceSpec) -> impl Iterator<Item = Claim<'_>> {
 impl State {
     /// Returns the claims that exist at the cluster's feature level. Rules that run when an entry is applied must use these.
     pub(crate) fn claims<'a>(&self, spec: &'a ServiceSpec) -> impl Iterator<Item = Claim<'a>> + use<'a> {
-        let has_devices = self.has_level(STORAGE_LEVEL);
-        claims(spec).filter(move |claim| has_devices || !claim.is_device)
+        let is_current = self.has_level(STORAGE_LEVEL);
+        spec.task.container.mounts.iter().filter_map(move |mount| match is_current {
+            true => Claim::of(mount),
+            false => Claim::before_storage_level(mount).filter(|claim| !claim.is_device),
+        })
     }
 }
 

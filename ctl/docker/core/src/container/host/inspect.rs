@@ -91,11 +91,13 @@ impl HostConfig {
     /// Fills in the defaults, and replaces references to other containers with their resolved form.
     fn fill_defaults(&mut self, known: &KnownContainer) {
         let options = known.options();
-        for (mode, container, default) in [
-            (&mut self.network_mode, &options.network_container, "default"),
-            (&mut self.ipc_mode, &options.ipc_container, "private"),
-            (&mut self.pid_mode, &options.pid_container, ""),
+        let follows = known.task_spec().follows.clone().unwrap_or_default();
+        for (mode, container, joins_owner, default) in [
+            (&mut self.network_mode, &options.network_container, follows.network, "default"),
+            (&mut self.ipc_mode, &options.ipc_container, follows.ipc, "private"),
+            (&mut self.pid_mode, &options.pid_container, follows.pid, ""),
         ] {
+            let container = if joins_owner { &known.task_ref().owner_id } else { container };
             if !container.is_empty() {
                 *mode = format!("container:{}", container_id::long(container));
             } else if mode.is_empty() {
