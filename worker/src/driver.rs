@@ -44,7 +44,7 @@ pub(crate) struct Driver {
     pub executor: Executor,
     pub ledger: Ledger,
     pub own_events: OwnEvents,
-    /// Derives the events of standalone containers.
+    /// Derives the events of containers.
     pub lives: OwnLives,
     pub monitor: Arc<Monitor>,
     pub board: Board,
@@ -193,6 +193,7 @@ impl Driver {
             Action::Start(task) => self.executor.start(task),
             Action::AwaitListening(task) => self.executor.await_listening(task),
             Action::Probe(task) => self.executor.probe(task),
+            Action::RunHooks(task, phase) => self.executor.run_hooks(task, phase),
             Action::Drain(task) => self.executor.drain(task),
             Action::Connect(task) => self.executor.connect(task),
             Action::Stop(task) => self.executor.stop(task),

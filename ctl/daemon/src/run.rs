@@ -149,12 +149,13 @@ async fn run_until(
     let store = ImageStore::open(&config.image_dir)
         .await
         .map_err(|source| DaemonError::Images { path: config.image_dir.clone(), source })?;
-    let others = metrics_listener.iter().chain(registry_listener.iter().map(|listener| &listener.tcp));
+    let others = registry_listener.iter().map(|listener| &listener.tcp);
+    let metrics_addr = metrics_listener.as_ref().and_then(|listener| listener.local_addr().ok());
     let ((registry, to_registry), (dashboard, to_dashboard)) = (mpsc::channel(1), mpsc::channel(1));
     let volume_agent = VolumeAgent::new(&config.data_dir);
     let volume_sweeper = tokio::spawn(volume_agent.clone().sweep());
     let node = Node::new(config.clone(), Arc::new(NodeServices { dashboard: handler.clone(), volume_agent }))
-        .with_api_listeners(tcp_addresses(&docker_listeners, others))
+        .with_api_listeners(tcp_addresses(&docker_listeners, others), metrics_addr)
         .with_builtin(BuiltinConnections { registry, dashboard });
     // The node resumes in the background, so that the socket can report a failure to resume.
     let supervisor = tokio::spawn(supervise(node.clone()));

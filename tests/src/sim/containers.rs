@@ -83,6 +83,10 @@ impl World {
                 self.comes_of(host, task.id, None, delay, Outcome::Listening);
             }
             Action::Probe(task) => self.probe(host, &task),
+            Action::RunHooks(task, phase) => {
+                let delay = self.rng.millis(0, 500);
+                self.comes_of(host, task.id, None, delay, Outcome::HooksEnded { phase, error: None });
+            }
             Action::Drain(task) => {
                 let delay = self.rng.millis(0, 500);
                 self.comes_of(host, task.id, None, delay, Outcome::Drained);
@@ -177,7 +181,10 @@ impl World {
             return;
         }
         let order = Some(self.order(host, task, Order::Ending));
-        if self.misfortune && self.rng.chance(2) {
+        // Like the executor, which finds no namespace to join. An owner that never ran here is left to the invariant.
+        let owner = self.hosts[host].ledger.get(&task).and_then(|held| held.owner);
+        let owner = owner.and_then(|owner| self.hosts[host].containers.get(&owner));
+        if matches!(owner, Some(Container::Ended(_))) || self.misfortune && self.rng.chance(2) {
             let error = "the container cannot be made".to_owned();
             return self.comes_of(host, task, order, Duration::from_millis(3), Outcome::Failed { error });
         }
@@ -244,7 +251,7 @@ impl World {
     }
 
     /// Lets a container that runs end with an error.
-    pub(super) fn fail_container(&mut self, host: HostNo, task: TaskId) {
+    pub fn fail_container(&mut self, host: HostNo, task: TaskId) {
         self.container_ends_after(host, task, Duration::ZERO, 1);
     }
 

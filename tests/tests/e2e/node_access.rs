@@ -8,10 +8,9 @@ use std::{
 };
 use tests::cluster::{Container, SOON, TestCluster};
 
-/// The cluster port, and the ports of the metrics endpoint and the Docker API.
-const DAEMON_PORTS: [u16; 3] = [2377, 9323, 2375];
-const DAEMON_ARGS: [&str; 5] =
-    ["--metrics-addr", "0.0.0.0", "--docker-host", "tcp://0.0.0.0:2375", "--docker-without-tls"];
+/// The cluster port and the port of the Docker API.
+const DAEMON_PORTS: [u16; 2] = [2377, 2375];
+const DAEMON_ARGS: [&str; 3] = ["--docker-host", "tcp://0.0.0.0:2375", "--docker-without-tls"];
 
 fn connect(container: &Container, to: SocketAddr) -> Result<Result<(), ErrorKind>> {
     container.inside(move || TcpStream::connect_timeout(&to, SOON).map(drop).map_err(|error| error.kind()))

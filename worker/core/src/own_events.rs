@@ -1,14 +1,16 @@
-//! Derives Docker's container events from changes to standalone containers. The managers report those of service tasks.
+//! Derives Docker's container events from changes to the node's task store.
+//!
+//! A service's task counts as running only when it is ready, so the executor emits its `start`.
 
 use crate::{
     agent::LedgerChange,
     lifecycle::FinishedRun,
     own_task::{is_own, run_number},
 };
-use proto::model::{Task, TaskId, TaskStatus};
+use proto::model::{Task, TaskId, TaskState, TaskStatus};
 use std::collections::BTreeMap;
 
-/// An event of a standalone container.
+/// An event of a container.
 #[derive(Debug, Clone, PartialEq)]
 pub struct OwnEvent {
     /// The container after the event.
@@ -19,24 +21,23 @@ pub struct OwnEvent {
     pub exit_code: Option<i32>,
 }
 
-/// The last recorded task of each standalone container.
+/// The last recorded task of each container.
 #[derive(Debug, Default)]
 pub struct OwnLives(BTreeMap<TaskId, Task>);
 
 impl OwnLives {
     /// Starts from existing tasks, which cause no events.
     pub fn known(tasks: &[Task]) -> Self {
-        Self(tasks.iter().filter(|task| is_own(task)).map(|task| (task.id, task.clone())).collect())
+        Self(tasks.iter().map(|task| (task.id, task.clone())).collect())
     }
 
     /// Returns the events of a task store change, in order.
     pub fn change(&mut self, change: &LedgerChange) -> Vec<OwnEvent> {
         match change {
-            LedgerChange::Put(task) if is_own(task) => {
+            LedgerChange::Put(task) => {
                 let before = self.0.insert(task.id, task.as_ref().clone());
                 actions(before.as_ref(), task).into_iter().map(|action| event(task, action)).collect()
             }
-            LedgerChange::Put(_) => Vec::new(),
             LedgerChange::Remove(id) => self.0.remove(id).iter().map(|task| event(task, "destroy")).collect(),
         }
     }
@@ -47,7 +48,16 @@ pub fn attributes(task: &Task) -> BTreeMap<String, String> {
     let container = &task.spec.task.container;
     let mut attributes = container.labels.clone();
     attributes.insert("image".to_owned(), container.image.clone());
-    attributes.insert("name".to_owned(), task.spec.name.to_string());
+    if is_own(task) {
+        attributes.insert("name".to_owned(), task.spec.name.to_string());
+    } else {
+        attributes.extend(
+            task.swarm_labels()
+                .into_iter()
+                .chain([("name", task.name())])
+                .map(|(key, value)| (key.to_owned(), value)),
+        );
+    }
     attributes
 }
 
@@ -55,16 +65,19 @@ fn actions(before: Option<&Task>, task: &Task) -> Vec<&'static str> {
     let old = before.filter(|before| run_number(before) == run_number(task)).map(|before| &before.status);
     let new = &task.status;
     let is_new = |holds: fn(&TaskStatus) -> bool| holds(new) && !old.is_some_and(holds);
+    let has_died = is_new(|status| exit_code(status).is_some());
     let actions = [
         ("create", before.is_none()),
-        ("start", is_new(|status| status.running_at.is_some())),
+        ("start", is_own(task) && is_new(|status| status.running_at.is_some())),
         (
             "health_status: healthy",
             is_new(|status| status.health.as_ref().is_some_and(|health| health.ready)),
         ),
-        ("health_status: unhealthy", is_new(is_unhealthy)),
+        // A service's task reports failing probes while it is still starting, too.
+        ("health_status: unhealthy", is_new(is_unhealthy) && (is_own(task) || new.running_at.is_some())),
         ("oom", new.killed_for_memory() > old.map_or(0, TaskStatus::killed_for_memory)),
-        ("die", is_new(|status| exit_code(status).is_some())),
+        ("die", has_died),
+        ("stop", has_died && !is_own(task) && new.state == TaskState::Shutdown),
     ];
     actions.into_iter().filter(|(_, has_happened)| *has_happened).map(|(action, _)| action).collect()
 }
@@ -92,7 +105,7 @@ mod tests {
     };
 
     #[test]
-    fn each_run_of_a_standalone_container_has_events_and_a_service_task_has_none() {
+    fn each_run_of_a_standalone_container_and_each_task_has_events() {
         let spec = testing::sample(testing::task()).spec.as_ref().clone();
         let (id, node) = (TaskId::from_bits(1), NodeId::from_bits(2));
         let mut task = own_task::task((id, node), spec, Vec::new(), GenericResources::new(), Timestamp(5));
@@ -127,7 +140,17 @@ mod tests {
         task.status = TaskStatus { exit: None, health: None, oom_kills: 0, ..task.status };
         assert_eq!(events(put(&task)), ["start", "die 255"]);
         assert_eq!(events(LedgerChange::Remove(id)), ["destroy"]);
-        let of_service = Task { service: ServiceId::from_bits(3), ..task };
-        assert_eq!([events(put(&of_service)), events(LedgerChange::Remove(id))].concat(), [""; 0]);
+
+        let mut task =
+            Task { service: ServiceId::from_bits(3), status: TaskStatus::new(Timestamp(7)), ..task };
+        assert_eq!(events(put(&task)), ["create"]);
+        (task.status.state, task.status.running_at) = (TaskState::Running, Some(Timestamp(8)));
+        assert_eq!(events(put(&task)), [""; 0], "the executor emits its start");
+        (task.status.state, task.status.exit) =
+            (TaskState::Shutdown, Some(ExitStatus { code: 0, oom_killed: false }));
+        assert_eq!(
+            [events(put(&task)), events(LedgerChange::Remove(id))].concat(),
+            ["die 0", "stop", "destroy"]
+        );
     }
 }

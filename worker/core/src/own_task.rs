@@ -33,6 +33,9 @@ pub fn check(spec: &ServiceSpec) -> Result<(), Problems> {
         (field::CONFIG, !container.configs.is_empty(), "configs"),
         (field::GENERIC_RESOURCE, !spec.task.generic.is_empty(), "generic resources"),
         (field::ROUTE, !spec.routes.is_empty(), "routes"),
+        (field::POST_START, !container.post_start.is_empty(), "hooks"),
+        (field::PRE_STOP, !container.pre_stop.is_empty(), "hooks"),
+        (field::FOLLOWS, spec.task.follows.is_some(), "owners"),
     ];
     for (option, _, what) in theirs.into_iter().filter(|(_, is_asked, _)| *is_asked) {
         let why = format!(

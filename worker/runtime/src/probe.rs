@@ -1,4 +1,4 @@
-//! Runs a program in a container for a short time and keeps the beginning of what it writes.
+//! Runs a probe or a hook in a container, and keeps a part of its output.
 
 use crate::{
     exec::{ExecError, Program},
@@ -8,7 +8,7 @@ use proto::model::Signal;
 use std::{future::pending, io, time::Duration};
 use tokio::time::timeout;
 
-/// The most of a program's output that is kept, in bytes; what follows is read and dropped.
+/// The most output that is kept, in bytes. The rest is read and dropped.
 pub const OUTPUT_MAX: usize = 4096;
 /// How long a program that was killed may take to end.
 const KILLED: Duration = Duration::from_secs(5);
@@ -20,14 +20,21 @@ const LAST_WORDS: Duration = Duration::from_millis(100);
 pub struct Executed {
     /// Its exit code, or 128 plus the number of the signal that ended it; `None` if its time was over.
     pub code: Option<i32>,
-    /// What it wrote to standard output and error, the first [`OUTPUT_MAX`] bytes.
+    /// At most [`OUTPUT_MAX`] bytes of its stdout and stderr.
     pub output: Vec<u8>,
 }
 
-/// Waits for a program, and ends it when its time is over.
-pub(crate) async fn run(mut program: Program, limit: Duration) -> Result<Executed, ExecError> {
+/// Which part of a long output is kept.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Keep {
+    First,
+    Last,
+}
+
+/// Waits for a program, and kills it after `limit`.
+pub(crate) async fn run(mut program: Program, limit: Duration, keep: Keep) -> Result<Executed, ExecError> {
     let mut output = Vec::new();
-    let ended = timeout(limit, until_ended(&mut program, &mut output)).await;
+    let ended = timeout(limit, until_ended(&mut program, &mut output, keep)).await;
     if ended.is_err() {
         program.remote.signal(Signal::KILL).await;
         // Whatever comes of that, its time is over.
@@ -38,9 +45,9 @@ pub(crate) async fn run(mut program: Program, limit: Duration) -> Result<Execute
 }
 
 /// What a program left behind in the container may hold its output open, so that is not waited for to its end.
-async fn until_ended(program: &mut Program, output: &mut Vec<u8>) -> io::Result<i32> {
+async fn until_ended(program: &mut Program, output: &mut Vec<u8>, keep: Keep) -> io::Result<i32> {
     let Program { stdout, stderr, end, .. } = program;
-    let mut outputs = Outputs { stdout: Some(stdout), stderr: stderr.as_mut(), kept: output };
+    let mut outputs = Outputs { stdout: Some(stdout), stderr: stderr.as_mut(), kept: output, keep };
     let code = loop {
         tokio::select! {
             biased;
@@ -63,6 +70,7 @@ struct Outputs<'a> {
     stdout: Option<&'a mut Output>,
     stderr: Option<&'a mut Output>,
     kept: &'a mut Vec<u8>,
+    keep: Keep,
 }
 
 impl Outputs<'_> {
@@ -84,8 +92,11 @@ impl Outputs<'_> {
         if piece.is_empty() {
             *output = None;
         }
-        let room = OUTPUT_MAX - self.kept.len();
-        self.kept.extend_from_slice(&piece[..piece.len().min(room)]);
+        self.kept.extend_from_slice(piece);
+        match self.keep {
+            Keep::First => self.kept.truncate(OUTPUT_MAX),
+            Keep::Last => drop(self.kept.drain(..self.kept.len().saturating_sub(OUTPUT_MAX))),
+        }
     }
 }
 

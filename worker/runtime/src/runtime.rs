@@ -186,9 +186,13 @@ impl Runtime {
         limit: Duration,
     ) -> Result<Executed, ExecError> {
         let program = self.exec(task, ExecSpec { args, ..ExecSpec::default() }, true).await?;
-        probe::run(program, limit).await
+        probe::run(program, limit, probe::Keep::First).await
     }
 
+    /// Runs a hook in a task's container, and returns the end of its output. Dropping the future kills it.
+    pub async fn run_hook(&self, task: TaskId, spec: ExecSpec) -> Result<Executed, ExecError> {
+        probe::run(self.exec(task, spec, true).await?, Duration::MAX, probe::Keep::Last).await
+    }
     /// Starts one more program in a task's container, which runs. One that `is_tied` is ended when nobody holds its remote
     /// any more; others go on until they end, or the container does.
     pub async fn exec(&self, task: TaskId, spec: ExecSpec, is_tied: bool) -> Result<Program, ExecError> {

@@ -45,7 +45,9 @@ async fn attach(
         BuildNetwork::Node => {
             let host = !settings.restricts_host_gateway
                 && settings.hosts.iter().any(|host| host.target == HostTarget::Gateway);
-            (TaskNetwork::Node, Some(node.network.attach_with(&name, Access { siblings: true, host }).await?))
+            // Only the builds of limited users are restricted.
+            let access = Access { siblings: true, host, hides_metrics: settings.restricts_host_gateway };
+            (TaskNetwork::Node, Some(node.network.attach_with(&name, access).await?))
         }
         BuildNetwork::None => (TaskNetwork::None, Some(node.network.none(&name).await?)),
         BuildNetwork::Host => (TaskNetwork::Host, None),

@@ -77,7 +77,9 @@ impl Described<'_> {
         let started_at = task.status.running_at.or(last.map(|last| last.started_at));
         let name_of =
             |id: TaskId| tasks.iter().find(|task| task.id == id).map(|task| task.spec.name.to_string());
-        let files = node.files.paths(own.and_then(|own| own.options.network_container).unwrap_or(task.id));
+        let files = node
+            .files
+            .paths(own.and_then(|own| own.options.network_container).unwrap_or(task.network_holder()));
         let has_run = is_running || started_at.is_some();
         let text = |path: Option<PathBuf>| {
             path.filter(|_| has_run).map(|path| path.display().to_string()).unwrap_or_default()

@@ -60,13 +60,15 @@ impl Containers {
     async fn connect(&self, task: TaskId, port: u16) -> Result<TcpStream, String> {
         let runs = matches!(self.0.board.state(task), Some(TaskState::Starting | TaskState::Running));
         let node = self.0.node.clone();
-        let known =
-            blocking(move || node.ledger.task(task)).await.map_err(|error| Chain(&error).to_string())?;
+        let find = move || {
+            node.ledger.task(task)?.map_or(Ok(None), |known| node.ledger.task(known.network_holder()))
+        };
+        let known = blocking(find).await.map_err(|error| Chain(&error).to_string())?;
         let Some(known) = known.filter(|_| runs) else {
             return Err("it is no longer running on this node".to_owned());
         };
         let network = &self.0.node.network;
-        let attachment = network.attachment(&task.to_string());
+        let attachment = network.attachment(&known.id.to_string());
         let namespace = match &attachment {
             Some(attachment) => {
                 Namespace::open(&attachment.netns).map_err(|error| Chain(&error).to_string())?

@@ -1,8 +1,8 @@
 //! Finds or creates the sources of bind mounts, and never creates a directory where an API socket belongs.
 
 use super::mounts::ResolveError;
-use crate::config::DaemonSockets;
-use proto::model::mount::TIME_ZONE_FILES;
+use crate::{config::DaemonSockets, storage::volumes::Volumes};
+use proto::model::{docker_data, mount::TIME_ZONE_FILES};
 use std::{
     fs, io,
     os::unix::{fs::FileTypeExt, net::UnixDatagram},
@@ -24,15 +24,24 @@ pub(crate) struct BindSources {
     /// Whether containers may have user namespaces, which need [pinned](socket_mounts::pin) sockets.
     has_remapped_users: bool,
     docker_default: PathBuf,
+    docker_volumes: PathBuf,
+    volumes: PathBuf,
 }
 
 impl BindSources {
-    pub(crate) fn new(sockets: DaemonSockets, has_remapped_users: bool) -> Self {
-        Self { sockets, has_remapped_users, docker_default: DOCKER_DEFAULT.into() }
+    pub(crate) fn new(sockets: DaemonSockets, has_remapped_users: bool, volumes: &Volumes) -> Self {
+        let (docker_default, docker_volumes) = (DOCKER_DEFAULT.into(), docker_data::VOLUMES.into());
+        Self {
+            sockets,
+            has_remapped_users,
+            docker_default,
+            docker_volumes,
+            volumes: volumes.directory().to_owned(),
+        }
     }
 
     /// Returns the path to mount for a source; a missing one becomes a directory if `create` is set. Blocking.
-    pub(super) fn find(&self, source: &str, target: &str, create: bool) -> Result<PathBuf, ResolveError> {
+    pub(super) fn find(&self, source: &str, target: &str, mut create: bool) -> Result<PathBuf, ResolveError> {
         let (source_path, target) = (source.to_owned(), target.to_owned());
         let mut path = Path::new(source);
         let is_default = resolved(path) == resolved(&self.docker_default);
@@ -41,6 +50,9 @@ impl BindSources {
                 Some(socket) => path = socket.as_path(),
                 None => return Err(ResolveError::NoDockerSocket { source_path, target }),
             }
+        }
+        if path == self.docker_volumes && is_vacant(path) {
+            (path, create) = (&self.volumes, true);
         }
         let found = match fs::metadata(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -113,13 +125,28 @@ mod tests {
         symlink("run", path("var")).unwrap();
         UnixListener::bind(path("run/ours")).unwrap();
         let sockets = DaemonSockets { api: Some(path("run/api")), docker: vec![path("run/ours")] };
-        let sources =
-            BindSources { docker_default: path("var/docker.sock"), ..BindSources::new(sockets, false) };
+        let sources = BindSources {
+            docker_default: path("var/docker.sock"),
+            docker_volumes: path("docker/volumes"),
+            ..BindSources::new(sockets, false, &Volumes::new(dir.path()))
+        };
         (dir, sources)
     }
 
     fn find(sources: &BindSources, path: &Path, create: bool) -> Result<PathBuf, ResolveError> {
         sources.find(path.to_str().unwrap(), "/target", create)
+    }
+
+    #[test]
+    fn dockers_volumes_mean_ours_unless_docker_has_data_there() {
+        let (dir, sources) = node();
+        let (ours, dockers) = (dir.path().join("volumes"), dir.path().join("docker/volumes"));
+        assert_eq!(find(&sources, &dockers, false).unwrap(), ours);
+        assert!(ours.is_dir() && !dockers.exists());
+        fs::create_dir_all(&dockers).unwrap();
+        assert_eq!(find(&sources, &dockers.join(""), true).unwrap(), ours);
+        fs::write(dockers.join("metadata.db"), "").unwrap();
+        assert_eq!(find(&sources, &dockers, true).unwrap(), dockers);
     }
 
     #[test]

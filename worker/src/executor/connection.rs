@@ -228,7 +228,11 @@ pub(super) fn access_of(task: &Task, endpoints: &[EndpointConfig]) -> Access {
         true => networks_of(task).is_empty(),
         false => endpoints.iter().any(EndpointConfig::is_bridge),
     };
-    Access { siblings, host: task.spec.bypasses_node_access() }
+    Access {
+        siblings,
+        host: task.spec.bypasses_node_access(),
+        hides_metrics: task.spec.scope.restricts_metrics,
+    }
 }
 
 /// Returns the MAC address in a task's spec.

@@ -1,7 +1,10 @@
 //! What is seen of a container's connections: that it listens, and that the last is answered.
 
 use super::{node::Node, redirects};
-use crate::network::host_ports::{Listeners, PortError, tcp_tables};
+use crate::{
+    blocking::blocking,
+    network::host_ports::{Listeners, PortError, tcp_tables},
+};
 use proto::{
     backoff::Backoff,
     error_chain::Chain,
@@ -44,6 +47,10 @@ pub(super) async fn until_listening(node: &Node, task: &Task) {
 /// Waits until no connection that others made to a task's container is in use any more. Nobody is served while a
 /// service's last task drains, so that is skipped, or limited to [`LAST_TASK_DRAIN`] if proxies can hold the new requests.
 pub(super) async fn until_drained(node: &Node, task: &Task) {
+    let (ledger, holder) = (node.ledger.clone(), task.network_holder());
+    let owner =
+        if holder == task.id { None } else { blocking(move || ledger.task(holder)).await.ok().flatten() };
+    let task = owner.as_ref().unwrap_or(task);
     let is_last = !node.networks.is_served_besides(task);
     if is_last && !task.spec.is_routed() {
         return;

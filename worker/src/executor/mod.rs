@@ -12,6 +12,7 @@ pub(crate) mod devices;
 pub(crate) mod disk_limits;
 mod endpoint_settings;
 pub(crate) mod freeze;
+mod hooks;
 pub(crate) mod image_cache;
 mod kernel_options;
 mod last_lines;
@@ -51,7 +52,7 @@ pub(crate) use task_runner::remove;
 
 use proto::{
     error_chain::Chain,
-    model::{Task, TaskId},
+    model::{HookPhase, Task, TaskId},
 };
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use task_runner::{ContainerPhase, Order, TaskRunner};
@@ -118,6 +119,11 @@ impl Executor {
     /// Begins to probe a task's container, which runs.
     pub(crate) fn probe(&mut self, task: Box<Task>) {
         self.order(task.id, Order::Probe(task));
+    }
+
+    /// Runs a task's hooks.
+    pub(crate) fn run_hooks(&mut self, task: Box<Task>, phase: HookPhase) {
+        self.order(task.id, Order::RunHooks(task, phase));
     }
 
     /// Waits for a task's connections to end.

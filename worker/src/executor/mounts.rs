@@ -262,7 +262,7 @@ mod tests {
     ) -> Result<Vec<ResolvedMount>, ResolveError> {
         let container = ContainerDir::at(data.join("container"));
         let task = TaskId::from_bits(1);
-        let sources = BindSources::new(Default::default(), false);
+        let sources = BindSources::new(Default::default(), false, &Volumes::new(Path::new("/")));
         let request = MountRequest {
             task,
             container: &container,

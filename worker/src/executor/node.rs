@@ -115,7 +115,11 @@ impl Node {
             is_host_stopping: AtomicBool::new(false),
             has_disk_failed: AtomicBool::new(false),
             volumes: Volumes::new(&config.data_dir).with_events(events.clone()),
-            bind_sources: BindSources::new(config.sockets.clone(), config.users.is_some()),
+            bind_sources: BindSources::new(
+                config.sockets.clone(),
+                config.users.is_some(),
+                &Volumes::new(&config.data_dir),
+            ),
             writer_checks: WriterChecks::new(&config.data_dir),
             files: TaskFiles::new(&config.data_dir),
             payloads: Arc::default(),

@@ -13,7 +13,7 @@ use super::{
     project_files::{ProjectFilesError, ProjectMount},
     replicated_mounts::{ReplicatedMountError, ReplicatedMounts},
     secret_mounts::SecretMountsError,
-    shared_namespaces::ShareError,
+    shared_namespaces::{ShareError, SharedNamespaces},
     standalone_inputs::StandaloneInputs,
 };
 use crate::network::host_ports::{self, PortError};
@@ -28,7 +28,10 @@ use crate::{
     network::networks::NetworkFault,
     storage::volumes::{DirectoryError, MarkError},
 };
-use proto::model::{Mount, MountKind, PULL_FAILED, ProbeKind, ServiceSpec, Task, TaskNetwork, TaskReason};
+use proto::model::{
+    ContainerSpec, HookPhase, Mount, MountKind, PULL_FAILED, ProbeKind, ServiceSpec, Task, TaskNetwork,
+    TaskReason,
+};
 use std::{
     future::Future,
     net::{Ipv4Addr, Ipv6Addr},
@@ -255,7 +258,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         let is_exempt = is_own(self.task) || is_edge || self.is_restart();
         self.check_disk_pressure(is_exempt || self.restarts_under_pressure().await)?;
         let users = self.users()?;
-        let standalone = self.standalone_inputs(users.is_some()).await?;
+        let (standalone, shared) = self.standalone_inputs(users.is_some()).await?;
         let standalone = standalone.as_ref();
         let disk_weights = kernel_options::check(self.node, self.task).await?;
         let endpoints = stored_endpoints(self.node, self.task).await?;
@@ -270,8 +273,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         (self.progress)("preparing volumes and network".into(), None);
         // The one mostly waits for the disk, the other for the kernel.
         let inputs = self.furnish(image, standalone.map(|it| &it.options));
-        let (mut has, connection) =
-            both(self.cancel, inputs, self.connect(users.clone(), standalone)).await?;
+        let (mut has, connection) = both(self.cancel, inputs, self.connect(users.clone(), &shared)).await?;
         self.go_on()?;
         if !self.task.spec.task.container.mounts.is_empty() {
             let (volumes, task) = (self.node.volumes.clone(), self.task.clone());
@@ -284,10 +286,17 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         };
         let (id, attachment) = (self.task.id, connection.as_ref().and_then(|it| it.attachment.clone()));
         has.of_node.disk_weights.extend(disk_weights);
-        let effective = standalone.map(|it| it.complete(self.task, &self.node.runtime.dir(id), &mut has));
+        shared.add_shared_memory(&self.node.runtime.dir(id), &mut has.mounts, &mut has.staged);
+        let effective = match standalone {
+            Some(standalone) => Some(standalone.complete(self.task, &shared, &mut has)),
+            None => shared.network.as_ref().map(|network| {
+                let own = self.task.spec.task.container.clone();
+                ContainerSpec { hostname: own.hostname.or_else(|| network.hostname.clone()), ..own }
+            }),
+        };
         let container = effective.as_ref().unwrap_or(&self.task.spec.task.container);
         let cgroup_parent = container.confinement.cgroup_parent.as_deref();
-        let (network, files) = match standalone.and_then(|it| it.shared.network.as_ref()) {
+        let (network, files) = match &shared.network {
             Some(shared) => (shared.namespace.clone(), self.node.files.paths(shared.owner)),
             None => (self.namespace(attachment.as_ref()), self.node.files.paths(id)),
         };
@@ -308,6 +317,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             of_node: &has.of_node,
         })?;
         oci_spec::cdi::apply(&has.edits, &mut spec);
+        oci_spec::standalone::join(&mut spec, &shared.paths());
         kernel_options::apply(&mut spec, &self.task.spec.task, node_cgroups.version);
         if let Some(standalone) = standalone {
             standalone.apply(&mut spec, self.task, node_cgroups.version);
@@ -390,15 +400,15 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
     async fn connect(
         &self,
         users: Option<UserMap>,
-        standalone: Option<&StandaloneInputs>,
+        shared: &SharedNamespaces,
     ) -> Result<Option<Connection>, PrepareError> {
-        if standalone.is_some_and(|it| it.shared.network.is_some()) {
+        if shared.network.is_some() {
             return Ok(None);
         }
         let networks = self.unless_cancelled(await_networks(self.node, self.task)).await??;
         if let Some(users) = users {
             let (node, id) = (self.node.clone(), self.task.id.to_string());
-            let member = standalone.and_then(|it| it.shared.user_namespace_member());
+            let member = shared.user_namespace_member();
             blocking(move || -> Result<(), PrepareError> {
                 let namespaces = match member {
                     Some(pid) => node.runtime.namespaces_with(pid)?,
@@ -438,6 +448,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             Some(connection) => Some(self.content(hostname.clone(), connection, standalone).await),
             None => None,
         };
+        let repeats_hooks = self.is_restart() && self.task.spec.task.container.has_hooks();
         let write = move || -> Result<(), TaskFilesError> {
             // Only a container that has run before can be linked to already.
             if let Some(target) = link_target.filter(|_| node.files.hostname(id).is_some()) {
@@ -446,6 +457,9 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             match content {
                 Some(content) => node.files.write(id, &content)?,
                 None => node.files.write_hostname(id, &hostname)?,
+            }
+            for phase in [HookPhase::PostStart, HookPhase::PreStop].into_iter().filter(|_| repeats_hooks) {
+                node.files.set_hooks_done(id, phase, 0)?;
             }
             probes.map_or(Ok(()), |plan| node.files.write_probes(id, &plan))
         };

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::blocking::blocking;
 use futures::future::BoxFuture;
-use proto::model::{Mount, Task, TaskId, standalone::ContainerOptions};
+use proto::model::{Mount, MountKind, Problems, Task, TaskId, standalone::ContainerOptions};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio_util::sync::CancellationToken;
 use worker_core::{
@@ -114,4 +114,48 @@ pub(crate) fn mounts_of(
     // A container with an invalid volume in its image is never created.
     let all = mounts::with_declared(requested, &image).unwrap_or_else(|_| requested.to_vec());
     mounts::name_anonymous(id, all, &options.volume_driver)
+}
+
+/// Returns the mounts that give a standalone container the data of a service's task, and their warnings. Blocking.
+pub(crate) fn mounts_of_task(
+    node: &Node,
+    task: &Task,
+    image_volumes: BTreeSet<String>,
+) -> Result<(Vec<Mount>, Vec<String>), Problems> {
+    // A task with an invalid template or image volume has no container.
+    let expanded = templates::fill(task, &node.description).ok().flatten();
+    let requested = &expanded.as_ref().unwrap_or(&*task.spec).task.container.mounts;
+    let image = ImageConfig { volumes: image_volumes, ..ImageConfig::default() };
+    let mut all = mounts::with_declared(requested, &image).unwrap_or_else(|_| requested.clone());
+    let mut warnings = Vec::new();
+    for (index, mount) in all.iter_mut().enumerate() {
+        let subject = format!("`{}` of {}", mount.target, task.name());
+        let rejected =
+            |cause: &str| Problems::one("--volumes-from", format!("cannot share {subject}: {cause}"));
+        let path = match &mount.kind {
+            MountKind::Volume { name: None, options } if options.is_elsewhere() => {
+                return Err(rejected("it is an anonymous volume with a driver or device; give it a name"));
+            }
+            MountKind::Volume { name: None, .. } => {
+                warnings.push(format!(
+                    "{subject} is an anonymous volume, and is deleted with that task even while in use"
+                ));
+                node.volumes.data_path(task.id, index, None)
+            }
+            MountKind::Bind { source, .. } => match node.volumes.moved_path(source) {
+                // The host would resolve symlinks that a container controls.
+                Some(moved) if moved.subpath.is_some() => {
+                    return Err(rejected(
+                        "it lies inside a moved host directory; mount that in a service instead",
+                    ));
+                }
+                Some(_) => node.volumes.effective_path(source),
+                None => continue,
+            },
+            _ => continue,
+        };
+        mount.kind =
+            MountKind::Bind { source: path.to_string_lossy().into_owned(), options: Default::default() };
+    }
+    Ok((all, warnings))
 }

@@ -1,8 +1,10 @@
-//! Finds the namespaces of other containers that a standalone container joins.
+//! Finds the namespaces of other containers that a standalone container or a follower joins.
 
 use super::node::Node;
 use crate::ledger::LedgerError;
-use proto::model::{Propagation, TaskId, confinement::IpcNamespace, standalone::ContainerOptions};
+use proto::model::{
+    Propagation, Task, TaskId, TaskNetwork, confinement::IpcNamespace, standalone::ContainerOptions,
+};
 use std::{
     collections::BTreeSet,
     fs,
@@ -18,6 +20,8 @@ const SHM: &str = "/dev/shm";
 pub(super) enum ShareError {
     #[error("cannot join the {kind} namespace of container {id}: it is not running; start it first")]
     NotRunning { kind: &'static str, id: TaskId },
+    #[error("cannot join the namespaces of service {0}: its task is not running on this node")]
+    NoOwner(proto::model::Name),
     #[error("cannot join the IPC namespace of container {0}: it runs with --ipc none")]
     NoSharedMemory(TaskId),
     #[error(
@@ -83,6 +87,34 @@ impl SharedNamespaces {
         }
         let network = options.network_container.zip(network).map(|(id, pid)| shared_network(node, id, pid));
         Ok(Self { network: network.transpose()?, pid, ipc })
+    }
+
+    /// Looks up the namespaces that a service's task shares with its owner, if it is a follower. Blocking.
+    pub(super) fn of_follower(node: &Node, task: &Task, is_remapped: bool) -> Result<Self, ShareError> {
+        let Some(follows) = &task.spec.task.follows else { return Ok(Self::default()) };
+        let missing = || ShareError::NoOwner(follows.owner.clone());
+        let owner = task.owner.ok_or_else(missing)?;
+        let options = ContainerOptions {
+            network_container: follows.network.then_some(owner),
+            pid_container: follows.pid.then_some(owner),
+            ipc_container: follows.ipc.then_some(owner),
+            ..ContainerOptions::default()
+        };
+        let mut shared = Self::find(node, &options, is_remapped)?;
+        if let Some(network) = &mut shared.network {
+            // A path by PID could lead to any namespace once the owner has exited.
+            let is_host = || {
+                Ok::<_, LedgerError>(
+                    node.ledger.task(owner)?.is_some_and(|it| it.spec.task.network == TaskNetwork::Host),
+                )
+            };
+            network.namespace = match node.network.attachment(&owner.to_string()) {
+                Some(attachment) => NetworkNamespace::Joined(attachment.netns),
+                None if is_host()? => NetworkNamespace::Host,
+                None => return Err(missing()),
+            };
+        }
+        Ok(shared)
     }
 
     /// Returns a process in the user namespace that the container must share, if it is remapped.

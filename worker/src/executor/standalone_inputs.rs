@@ -14,25 +14,31 @@ use worker_core::{
     oci_spec::{CgroupVersion, DiskWeight, cgroup_options, standalone},
     own_task::is_own,
 };
-use worker_runtime::{ContainerDir, Persistence};
+use worker_runtime::Persistence;
 
 /// The options of a standalone container, resolved for one start.
 pub(super) struct StandaloneInputs {
     pub options: ContainerOptions,
     pub persistence: Persistence,
-    pub shared: SharedNamespaces,
     pub links: Links,
     disk_weights: Vec<DiskWeight>,
 }
 
 impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
-    /// Reads and resolves the options. Returns `None` for a service's task.
+    /// Reads and resolves the options, which a service's task does not have, and finds the namespaces that the container joins.
     pub(super) async fn standalone_inputs(
         &self,
         is_remapped: bool,
-    ) -> Result<Option<StandaloneInputs>, PrepareError> {
+    ) -> Result<(Option<StandaloneInputs>, SharedNamespaces), PrepareError> {
+        if self.task.spec.task.follows.is_some() {
+            let (node, task) = (self.node.clone(), self.task.clone());
+            return Ok((
+                None,
+                blocking(move || SharedNamespaces::of_follower(&node, &task, is_remapped)).await?,
+            ));
+        }
         if !is_own(self.task) {
-            return Ok(None);
+            return Ok(Default::default());
         }
         let (node, id) = (self.node.clone(), self.task.id);
         let (own, shared) = blocking(move || -> Result<_, PrepareError> {
@@ -46,21 +52,20 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         // The warnings were returned when the container was created.
         let disk_weights = limits::checked(self.node, self.task, &options.cgroup).await?.disk_weights;
         let links = links::resolve(self.node, self.task, &options.links).await?;
-        Ok(Some(StandaloneInputs { options, persistence, shared, links, disk_weights }))
+        Ok((Some(StandaloneInputs { options, persistence, links, disk_weights }), shared))
     }
 }
 
 impl StandaloneInputs {
-    /// Adds the shared `/dev/shm` and the device weights to a container's inputs, and returns its effective spec.
+    /// Adds the device weights to a container's inputs, and returns its effective spec.
     pub(super) fn complete(
         &self,
         task: &Task,
-        dir: &ContainerDir,
+        shared: &SharedNamespaces,
         inputs: &mut ContainerInputs,
     ) -> ContainerSpec {
-        self.shared.add_shared_memory(dir, &mut inputs.mounts, &mut inputs.staged);
         inputs.of_node.disk_weights.clone_from(&self.disk_weights);
-        let inherited_hostname = match &self.shared.network {
+        let inherited_hostname = match &shared.network {
             Some(network) => network.hostname.clone(),
             None => (task.spec.task.network == TaskNetwork::Host).then(|| inputs.of_node.hostname.clone()),
         };
@@ -70,7 +75,7 @@ impl StandaloneInputs {
 
     /// Applies the options to a container's OCI spec.
     pub(super) fn apply(&self, spec: &mut Spec, task: &Task, version: CgroupVersion) {
-        standalone::apply(spec, &task.spec.task.container, &self.options, &self.shared.paths());
+        standalone::apply(spec, &task.spec.task.container, &self.options);
         if let Some(resources) = spec.linux_mut().as_mut().and_then(|linux| linux.resources_mut().as_mut()) {
             cgroup_options::apply(resources, &task.spec.task, &self.options.cgroup, version);
         }

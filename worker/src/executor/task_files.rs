@@ -3,11 +3,12 @@
 //!
 //! ```text
 //! <data>/task-files/<task>/hosts  hostname  resolv.conf  dns-server  probes.json  log.json  log-sent.json
+//!                          post_start  pre_stop
 //! ```
 
 use proto::{
     container_id,
-    model::{TaskId, TaskNetwork},
+    model::{HookPhase, TaskId, TaskNetwork},
 };
 use std::{
     fs,
@@ -175,6 +176,24 @@ impl TaskFiles {
         let text = serde_json::to_vec(plan).map_err(io::Error::from);
         let written = text.and_then(|text| fs::write(&path, text));
         written.map_err(|source| TaskFilesError { verb: "write", path, source })
+    }
+
+    /// Returns how many hooks of a phase have succeeded in the current run. Blocking.
+    pub(crate) fn hooks_done(&self, task: TaskId, phase: HookPhase) -> usize {
+        read_generated(&self.folder(task).join(phase.as_str()))
+            .and_then(|text| text.parse().ok())
+            .unwrap_or(0)
+    }
+
+    /// Records that number. Blocking.
+    pub(crate) fn set_hooks_done(
+        &self,
+        task: TaskId,
+        phase: HookPhase,
+        count: usize,
+    ) -> Result<(), TaskFilesError> {
+        let path = self.folder(task).join(phase.as_str());
+        fs::write(&path, count.to_string()).map_err(|source| TaskFilesError { verb: "write", path, source })
     }
 
     /// Whether a task's container is probed.

@@ -3,7 +3,7 @@
 use super::{
     anonymous_volumes,
     connections::{until_drained, until_listening},
-    container_writers,
+    container_writers, hooks,
     last_lines::last_lines,
     node::Node,
     oom,
@@ -20,7 +20,7 @@ use futures::{
 };
 use proto::{
     error_chain::Chain,
-    model::{ExitStatus, Signal, Task, TaskId},
+    model::{ExitStatus, HookPhase, Signal, Task, TaskId},
 };
 use std::{error::Error, sync::Arc};
 use tokio::sync::{mpsc, watch};
@@ -38,6 +38,7 @@ pub(super) enum Order {
     Start,
     AwaitListening(Box<Task>),
     Probe(Box<Task>),
+    RunHooks(Box<Task>, HookPhase),
     Drain(Box<Task>),
     Connect(Box<Task>),
     Stop,
@@ -146,6 +147,14 @@ impl TaskRunner {
                 // The container may have exited before the order arrived.
                 Some(Order::Probe(_)) if self.is_over => {}
                 Some(Order::Probe(task)) => self.probe(task).await,
+                Some(Order::RunHooks(..)) if self.is_over => {}
+                Some(Order::RunHooks(task, phase)) => {
+                    // A container that is shutting down may fail its probes.
+                    self.probes.take_if(|_| phase == HookPhase::PreStop);
+                    let node = self.node.clone();
+                    let run = async move { hooks::run(&node, &task, phase).await };
+                    waiting = Some(run.map(move |error| Outcome::HooksEnded { phase, error }).boxed());
+                }
                 Some(Order::Drain(task)) => {
                     let node = self.node.clone();
                     let wait = async move { until_drained(&node, &task).await };
@@ -235,6 +244,11 @@ impl TaskRunner {
         self.task.as_deref().filter(|task| own_task::is_own(task))
     }
 
+    /// Returns the task if it is a service's. Its `start` and `kill` events do not follow from its status.
+    fn service_task(&self) -> Option<&Task> {
+        self.task.as_deref().filter(|task| !own_task::is_own(task))
+    }
+
     /// Publishes the ports, then starts the container: a fault in the former leaves nothing to undo.
     async fn start(&mut self) {
         let ContainerPhase::Prepared(prepared) = std::mem::replace(&mut self.place, ContainerPhase::Empty)
@@ -314,6 +328,9 @@ impl TaskRunner {
                 self.place = ContainerPhase::Running(running.clone());
                 self.node.runs.begin(self.id, &running, false);
                 self.node.send_log(self.id);
+                if let Some(task) = self.service_task() {
+                    self.node.events.emit_container(task, "start", &[]);
+                }
                 self.tell(Outcome::Started { pid, has_probes }).await;
                 self.node.name_servers.entrust(self.id, running).await;
             }
@@ -382,6 +399,10 @@ impl TaskRunner {
         self.probes = None;
         let ContainerPhase::Running(running) = &self.place else { return self.stopped().await };
         let (running, node, id) = (running.clone(), self.node.clone(), self.id);
+        if let Some(task) = self.service_task() {
+            let number = signal.or(task.spec.task.container.stop_signal).unwrap_or(Signal::TERM).number();
+            node.events.emit_container(task, "kill", &[("signal", number.to_string())]);
+        }
         let send = move || {
             let sent = signal.map_or_else(|| running.stop(), |signal| running.stop_with(signal));
             node.runs.sync_paused(id);

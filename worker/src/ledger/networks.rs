@@ -72,6 +72,9 @@ impl Ledger {
         if network.bridge_name.is_some() {
             self.require_latest_format("a Linux bridge")?;
         }
+        if network.spec.name.is_long() {
+            self.require_latest_format("a network name of more than 63 characters")?;
+        }
         self.write(vec![Op::put(LOCAL, network.id.to_string(), encode(network)), mark_format()])
     }
 

@@ -30,6 +30,7 @@ pub(crate) fn describe(
     };
     match task.spec.task.network {
         _ if own.is_some_and(|own| own.options.network_container.is_some()) => return Vec::new(),
+        _ if task.network_holder() != task.id => return Vec::new(),
         TaskNetwork::Host => return predefined("host"),
         TaskNetwork::None => return predefined("none"),
         TaskNetwork::Node => {}

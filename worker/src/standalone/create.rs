@@ -5,7 +5,7 @@ use crate::{
     blocking::blocking,
     executor::{
         self,
-        provision::{mounts_of, provision},
+        provision::{mounts_of, mounts_of_task, provision},
     },
     ledger::OwnTask,
 };
@@ -13,6 +13,7 @@ use proto::{
     convert::standalone::{ContainerRequest, LinkRequest, References, VolumesFrom},
     model::{
         GenericResources, Mount, MountKind, Name, ServiceSpec, Task, TaskId, TaskNetwork, Timestamp,
+        docker_data,
         standalone::{ContainerLink, ContainerOptions},
     },
 };
@@ -58,8 +59,17 @@ impl StandaloneContainers {
         self.check_name(&spec.name)?;
         move_links(&mut references.links, &mut joins);
         self.resolve_references(&references, &mut options).await?;
-        self.copy_mounts(&references.volumes_from, &mut spec.task.container.mounts).await?;
+        self.copy_mounts(&references.volumes_from, &mut spec.task.container.mounts, &mut warnings).await?;
         let endpoints = self.resolve_endpoints(&spec, &options, joins)?;
+        let container = spec.task.container.clone();
+        let is_empty =
+            |path: &&str| std::fs::read_dir(path).map_or(true, |mut entries| entries.next().is_none());
+        warnings.extend(
+            blocking(move || {
+                Vec::from_iter(docker_data::paths(&container).filter(is_empty).map(docker_data::warning))
+            })
+            .await,
+        );
         let devices = self.devices(&spec).await?;
         let mut task = own_task::task((id, self.0.id), spec, Vec::new(), devices, now);
         let mut own = OwnTask { remove_when_ended, stdin, options, endpoints, ..OwnTask::default() };
@@ -143,15 +153,29 @@ impl StandaloneContainers {
         &self,
         sources: &[VolumesFrom],
         mounts: &mut Vec<Mount>,
+        warnings: &mut Vec<String>,
     ) -> Result<(), StandaloneError> {
         let node = &self.0.node;
         for source in sources.iter().rev() {
-            let task = self.find(&source.container).await?;
-            let own = self.record(task.id).await?;
+            let task = self.find_any(&source.container).await?;
             let image = node.image_cache.get(&node.images, task.id).await;
             let volumes: BTreeSet<String> =
                 image.map(|image| image.pinned.config.volumes.clone()).unwrap_or_default();
-            for mut mount in mounts_of(task.id, &task.spec.task.container.mounts, &volumes, &own.options) {
+            let copied = match own_task::is_own(&task) {
+                true => mounts_of(
+                    task.id,
+                    &task.spec.task.container.mounts,
+                    &volumes,
+                    &self.record(task.id).await?.options,
+                ),
+                false => {
+                    let node = node.clone();
+                    let (copied, more) = blocking(move || mounts_of_task(&node, &task, volumes)).await?;
+                    warnings.extend(more);
+                    copied
+                }
+            };
+            for mut mount in copied {
                 match &mut mount.kind {
                     MountKind::Tmpfs { .. } => continue,
                     MountKind::Volume { options, .. } => options.no_copy = true,

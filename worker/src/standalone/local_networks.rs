@@ -85,8 +85,8 @@ impl StandaloneContainers {
         Ok(())
     }
 
-    /// Returns the predefined networks, then the local networks by name.
-    pub async fn list_networks(&self) -> Result<Vec<wire::LocalNetwork>, PlaceError> {
+    /// Returns the predefined networks, the local networks by name, and the cluster's networks that the node is in.
+    pub async fn list_networks(&self) -> Result<wire::ListLocalNetworksResponse, PlaceError> {
         let node = self.0.node.clone();
         let mut members = blocking(move || members(&node)).await?;
         let subnets = self.0.node.network.subnets().await;
@@ -97,7 +97,11 @@ impl StandaloneContainers {
         for network in by_name {
             networks.push(network.to_wire(members.remove(&network.id.to_string()).unwrap_or_default()));
         }
-        Ok(networks)
+        let joined = known.tables().iter().map(|(id, table)| wire::LocalNetwork {
+            members: members.remove(&id.to_string()).unwrap_or_default(),
+            ..(&table.info).into()
+        });
+        Ok(wire::ListLocalNetworksResponse { networks, cluster_networks: joined.collect() })
     }
 
     /// Returns the networks of a node whose engine has not started yet, with the subnets that it would choose.

@@ -48,10 +48,10 @@ pub async fn list(
     node: &Node,
     _request: ListLocalNetworksRequest,
 ) -> Result<ListLocalNetworksResponse, Status> {
-    let networks = match node.existing_engine().await? {
-        Some(agent) => agent.own().list_networks().await?,
-        None => StandaloneContainers::predefined_networks(node.config.bridge_subnet),
-    };
+    if let Some(agent) = node.existing_engine().await? {
+        return Ok(agent.own().list_networks().await?);
+    }
+    let networks = StandaloneContainers::predefined_networks(node.config.bridge_subnet);
     Ok(ListLocalNetworksResponse { networks, cluster_networks: Vec::new() })
 }
 

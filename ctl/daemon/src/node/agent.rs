@@ -87,6 +87,7 @@ impl Agent {
             membership.and_then(|membership| membership.listen_addr.parse::<SocketAddr>().ok());
         network.node_access.daemon_listeners =
             node.api_listeners.iter().copied().chain(cluster_listener).collect();
+        network.node_access.metrics_listener = node.metrics_listener;
         let worker_config = WorkerConfig {
             data_dir: config.data_dir.clone(),
             data_key,

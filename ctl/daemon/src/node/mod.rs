@@ -85,6 +85,7 @@ pub struct Node {
     pub(crate) config: Arc<DaemonConfig>,
     /// The TCP addresses of the Docker API, the metrics endpoint and the registry.
     api_listeners: Arc<[SocketAddr]>,
+    metrics_listener: Option<SocketAddr>,
     /// Takes the edge proxies' connections to the registry and the dashboard.
     builtin_connections: Option<BuiltinConnections>,
     services: Arc<dyn Services>,
@@ -185,6 +186,7 @@ impl Node {
             engine: Arc::new(Engine::new()),
             config: Arc::new(config),
             api_listeners: Arc::default(),
+            metrics_listener: None,
             builtin_connections: None,
             services,
             identity,
@@ -196,8 +198,8 @@ impl Node {
     }
 
     /// Sets the TCP addresses at which the daemon serves its APIs, which are closed to containers.
-    pub(crate) fn with_api_listeners(self, addresses: Vec<SocketAddr>) -> Self {
-        Self { api_listeners: addresses.into(), ..self }
+    pub(crate) fn with_api_listeners(self, addresses: Vec<SocketAddr>, metrics: Option<SocketAddr>) -> Self {
+        Self { api_listeners: addresses.into(), metrics_listener: metrics, ..self }
     }
 
     /// Sets the built-in servers that the node's edge proxies reach.

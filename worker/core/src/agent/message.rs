@@ -2,8 +2,8 @@
 
 use crate::{health::Finding, own_task::is_own};
 use proto::model::{
-    DesiredState, ExitStatus, NetworkAddress, ServiceSpec, SparseBox, Task, TaskConnection, TaskId,
-    TaskReason, TaskState, TaskStatus, Timestamp,
+    DesiredState, ExitStatus, HookPhase, NetworkAddress, ServiceSpec, SparseBox, Task, TaskConnection,
+    TaskId, TaskReason, TaskState, TaskStatus, Timestamp,
 };
 use std::{sync::Arc, time::Duration};
 
@@ -121,6 +121,13 @@ pub enum Outcome {
         /// Whether it has probes.
         has_probes: bool,
     },
+    /// The hooks of a phase have ended.
+    HooksEnded {
+        /// The phase.
+        phase: HookPhase,
+        /// Why one failed, with its last lines.
+        error: Option<String>,
+    },
     /// Its container's probes say something new.
     Probed(Finding),
     /// Its container listens on the ports that its service publishes, or on any if that was asked for.
@@ -189,6 +196,8 @@ pub enum Action {
     /// Begin to make its container's probes and go on until it ends; it ran before if the task's state says so. Leads to
     /// `Probed`, again and again.
     Probe(Box<Task>),
+    /// Run the hooks of a phase that have not ended yet. Leads to `HooksEnded`; another order may come before that.
+    RunHooks(Box<Task>, HookPhase),
     /// Wait until its container has answered all its connections, if other tasks get the new ones. Leads
     /// to `Drained`; another order may come before that.
     Drain(Box<Task>),

@@ -6,6 +6,7 @@
 //! * A task is started once, unless it exits while no manager is reachable: see `restarts`. Each start is recorded
 //!   first; a restarted agent finds the container, finds how it ended, or reports the task failed.
 //! * It is not started while another task here holds a port of its, or ends and still writes to a volume of its.
+//! * A follower runs only while its owner does: see `followers`.
 //! * A task with data on this node is only started during a session, because its volumes may have been restored elsewhere.
 //! * It counts as running once it listens on the ports that its service publishes, and is stopped only
 //!   when the connections it has are answered; for neither it is waited for ever.
@@ -17,6 +18,7 @@
 //! * Standalone containers are never reported to the managers or stopped by them, and they stay when the node leaves. Each
 //!   start replaces the task of such a container, so the rules above hold for each of its runs.
 
+mod followers;
 mod message;
 mod ports;
 mod reports;
@@ -37,6 +39,7 @@ use crate::{
     own_task::run_number,
     sequence::{Sequence, Verdict},
 };
+use followers::Followers;
 use proto::model::{
     DesiredState, ServiceSpec, SparseBox, Task, TaskConnection, TaskId, TaskState, TaskStatus,
 };
@@ -53,6 +56,7 @@ use task_machine::{Origin, TaskMachine};
 #[derive(Debug, Default)]
 pub struct Agent {
     tasks: BTreeMap<TaskId, TaskMachine>,
+    followers: Followers,
     /// `None` while there is no session.
     session: Option<Sequence>,
     reports: Reports,
@@ -90,6 +94,7 @@ impl Agent {
                 agent.reports.add(task.id, task.status.state, now.elapsed);
             }
             changes.note(&task);
+            agent.followers.add(&task);
             agent.tasks.insert(task.id, TaskMachine::recover(task, origin, found, now));
         }
         let actions = agent.settle(changes, now);
@@ -291,6 +296,7 @@ impl Agent {
             }
             Entry::Vacant(entry) => {
                 changes.new_task(id);
+                self.followers.add(&told);
                 entry.insert(TaskMachine::accept(told, now))
             }
         };
@@ -337,8 +343,11 @@ impl Agent {
         let is_synced = self.session.is_some_and(Sequence::is_synced);
         let is_isolated = self.isolated_at().is_some_and(|at| at <= now.elapsed);
         let mut superseded = None;
-        for (id, before) in changes.0 {
-            let awaited = writers::awaited(&self.tasks, id)
+        while let Some((id, before)) = changes.0.pop_first() {
+            let link = self.tasks.get(&id).map(|held| self.followers.link(&self.tasks, held.task()));
+            self.tasks.get_mut(&id).zip(link).into_iter().for_each(|(held, link)| held.set_link(link));
+            let awaited = (self.tasks.get(&id).and_then(TaskMachine::awaited_owner))
+                .or_else(|| writers::awaited(&self.tasks, id))
                 .or_else(|| ports::awaited(&self.tasks, id))
                 .or_else(|| {
                     let new = self.tasks.get(&id).filter(|held| held.is_new())?;
@@ -348,6 +357,7 @@ impl Agent {
                 .or_else(|| writers::unconfirmed(self.tasks.get(&id)?, is_synced));
             let Some(held) = self.tasks.get_mut(&id) else { continue };
             if held.is_removed() {
+                self.followers.remove(held.task());
                 self.tasks.remove(&id);
                 persists.push(Action::Persist(LedgerChange::Remove(id)));
                 continue;
@@ -366,6 +376,14 @@ impl Agent {
             // What a preparation is just doing is told, but need not survive a restart.
             if !before.is_some_and(|before| before.is_kept_of(task)) {
                 persists.push(Action::Persist(LedgerChange::Put(Box::new(task.clone()))));
+            }
+            // Its step may let its owner or its followers take theirs.
+            for other in
+                task.owner.into_iter().chain(self.followers.of(id)).filter_map(|id| self.tasks.get(&id))
+            {
+                if other.link() != self.followers.link(&self.tasks, other.task()) {
+                    changes.before(other);
+                }
             }
         }
         persists.append(&mut actions);

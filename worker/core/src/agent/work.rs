@@ -13,6 +13,12 @@ pub(super) enum Work {
         /// The container's main process.
         pid: u32,
     },
+    /// Its container runs, and so do its `post_start` hooks.
+    PostStart {
+        pid: u32,
+    },
+    /// Its `pre_stop` hooks run. The executor enforces their timeout.
+    PreStop,
     /// Its container runs, and is waited for to listen on its ports.
     Awaiting {
         pid: u32,
@@ -54,6 +60,8 @@ impl Work {
             | Self::Starting
             | Self::Started { .. }
             | Self::Probing { .. }
+            | Self::PostStart { .. }
+            | Self::PreStop
             | Self::Connecting
             | Self::RestartPrepared
             | Self::CancelingRestart

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proto::model::{NetworkService, ServiceId};
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
-use crate::oci_spec::default_hostname;
+use crate::oci_spec::standalone::default_hostname;
 
 /// The endpoints of one slot or host name: several during a rolling update, or if replicas share the host name.
 #[derive(Debug, Default)]
@@ -23,10 +23,14 @@ pub(super) fn hostnames_of(service: &NetworkService) -> Hostnames {
     for (&task, endpoint) in &service.endpoints {
         let name =
             endpoint.hostname.as_deref().map_or_else(|| default_hostname(task), str::to_ascii_lowercase);
-        let endpoints = hostnames.entry(name).or_default();
-        endpoints.all.push(endpoint.number);
-        if endpoint.serves() {
-            endpoints.serving.push(endpoint.number);
+        // Before 0.4, the default skipped the ID's first character. Such tasks survive an upgrade.
+        let former = endpoint.hostname.is_none().then(|| task.short(12)).filter(|former| *former != name);
+        for name in former.into_iter().chain([name]) {
+            let endpoints = hostnames.entry(name).or_default();
+            endpoints.all.push(endpoint.number);
+            if endpoint.serves() {
+                endpoints.serving.push(endpoint.number);
+            }
         }
     }
     hostnames

@@ -25,11 +25,14 @@ pub struct Access {
     pub siblings: bool,
     /// The host itself, at the address of its end of the uplink.
     pub host: bool,
+    /// Whether the node's metrics endpoint stays closed despite node access.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hides_metrics: bool,
 }
 
 impl Access {
     /// That of a container whose only network is the node's own.
-    pub const SIBLINGS: Self = Self { siblings: true, host: false };
+    pub const SIBLINGS: Self = Self { siblings: true, host: false, hides_metrics: false };
 }
 
 /// The bit of a link group for [`Access::siblings`].
@@ -39,9 +42,11 @@ pub(super) const HOST_BIT: u32 = 2;
 /// The bit of a link group for a container that the host has routes to.
 pub(super) const ROUTED_BIT: u32 = 4;
 
+/// The bit of a link group for [`Access::hides_metrics`].
+pub(super) const HIDES_METRICS_BIT: u32 = 8;
 /// Returns the link groups that have a bit, as an nftables set.
 pub(super) fn groups_with(bit: u32) -> String {
-    let all = 0..=(SIBLINGS_BIT | HOST_BIT | ROUTED_BIT);
+    let all = 0..=(SIBLINGS_BIT | HOST_BIT | ROUTED_BIT | HIDES_METRICS_BIT);
     let groups: Vec<String> = all.filter(|group| group & bit != 0).map(|group| group.to_string()).collect();
     format!("{{ {} }}", groups.join(", "))
 }
@@ -77,6 +82,7 @@ impl Attachment {
             (SIBLINGS_BIT, self.access.siblings),
             (HOST_BIT, self.access.host),
             (ROUTED_BIT, !self.routed.is_empty()),
+            (HIDES_METRICS_BIT, self.access.hides_metrics),
         ];
         bits.into_iter().filter(|(_, is_set)| *is_set).map(|(bit, _)| bit).sum()
     }

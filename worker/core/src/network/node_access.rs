@@ -3,11 +3,17 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use super::attachment::{HIDES_METRICS_BIT, groups_with};
+use super::names::SANDBOX_UPLINK;
 use super::nft_table::Table;
 use super::uplink::IPV6_BASE;
 
 /// The chain in the host's table that accepts these connections. It returns those that the input chain rejects.
 const CHAIN: &str = "node_access";
+
+/// The source ports that mark a connection to the metrics port as forbidden. The host sees only the sandbox's address, and
+/// packet marks do not cross namespaces. Masquerading never moves an unprivileged source port into this range.
+const HIDDEN_SOURCE_PORTS: &str = "512-1023";
 
 /// The containers' access to their own node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -16,6 +22,8 @@ pub struct NodeAccess {
     pub enabled: bool,
     /// The daemon's TCP listen addresses, which stay closed. The sandbox drops VXLAN packets itself.
     pub daemon_listeners: BTreeSet<SocketAddr>,
+    /// The metrics endpoint, which is open unless a container's [`Access`](super::Access) hides it.
+    pub metrics_listener: Option<SocketAddr>,
 }
 
 impl NodeAccess {
@@ -31,8 +39,18 @@ impl NodeAccess {
         self.enabled.then(|| format!("ct direction original jump {CHAIN}"))
     }
 
+    /// Returns the sandbox's rule that marks the connections for which the host keeps the metrics endpoint closed.
+    pub(super) fn mark_hidden_metrics(&self) -> Option<String> {
+        let (port, groups) = (self.metrics_listener?.port(), groups_with(HIDES_METRICS_BIT));
+        Some(format!(
+            "oifname {SANDBOX_UPLINK:?} meta iifgroup {groups} tcp dport {port} masquerade to :{HIDDEN_SOURCE_PORTS}"
+        ))
+    }
+
     fn rules(&self, uplink: Ipv4Addr, ipv6: bool) -> Vec<String> {
         let mut rules: Vec<String> = self.daemon_listeners.iter().filter_map(listener_rule).collect();
+        let metrics = self.metrics_listener.as_ref().and_then(listener_rule);
+        rules.extend(metrics.map(|rule| format!("tcp sport {HIDDEN_SOURCE_PORTS} {rule}")));
         // The sandbox translates its gateway to this address.
         rules.push(format!("ip daddr {uplink} accept"));
         // These are private to the node: loopback, link-local addresses, and the host's side of every sandbox link.

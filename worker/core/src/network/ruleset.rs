@@ -109,10 +109,9 @@ impl Ruleset {
             self.subnets.gateway_ipv4(),
             self.uplink.host_ipv4()
         ));
-        let mut postrouting = vec![
-            "ct status dnat return".to_owned(),
-            format!("oifname {SANDBOX_UPLINK:?} ip saddr {} masquerade", self.subnets.ipv4),
-        ];
+        let mut postrouting = vec!["ct status dnat return".to_owned()];
+        postrouting.extend(self.node_access.mark_hidden_metrics());
+        postrouting.push(format!("oifname {SANDBOX_UPLINK:?} ip saddr {} masquerade", self.subnets.ipv4));
         if let Some(subnet) = self.subnets.ipv6 {
             let ipv6: Vec<_> = forwards.iter().copied().filter_map(target_ipv6).collect();
             table.block("map published6", &map("ipv6_addr"), &ipv6);

@@ -95,8 +95,11 @@ fn a_change_of_ports_touches_their_elements_only() {
 #[test]
 fn node_access_is_decided_before_the_input_chain_rejects() {
     let mut rules = ruleset(true, Guard::default());
-    rules.node_access =
-        NodeAccess { enabled: true, daemon_listeners: ["0.0.0.0:2377".parse().unwrap()].into() };
+    rules.node_access = NodeAccess {
+        enabled: true,
+        daemon_listeners: ["0.0.0.0:2377".parse().unwrap()].into(),
+        metrics_listener: "0.0.0.0:9323".parse().ok(),
+    };
     let table = rules.host_table(&[]);
     let chains = table.split("\n\n").filter(|block| block.contains("node_access"));
     assert_golden!("host_node_access.nft", chains.collect::<Vec<_>>().join("\n\n") + "\n");

@@ -269,18 +269,13 @@ pub fn cgroup_namespace(version: CgroupVersion, confinement: &Confinement) -> Cg
     })
 }
 
-/// Returns the host name of a service's task that sets none.
-pub(crate) fn default_hostname(task: TaskId) -> String {
-    task.short(12)
-}
-
 /// Says a container's host name: what was asked for, else the task's id, shortened as Docker does.
 fn hostname(input: &SpecInput) -> Result<String, SpecError> {
     if input.container.confinement.host_uts {
         return Ok(input.of_node.hostname.clone());
     }
     let name = match input.container.hostname.as_deref() {
-        None | Some("") => return Ok(default_hostname(input.task)),
+        None | Some("") => return Ok(standalone::default_hostname(input.task)),
         Some(name) => name,
     };
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_');

@@ -17,7 +17,7 @@ pub struct JoinedNamespaces {
     pub ipc: Option<PathBuf>,
 }
 
-/// Returns the host name of a standalone container that sets none.
+/// Returns the host name of a container that sets none: its short ID, by which it can look itself up.
 pub fn default_hostname(id: TaskId) -> String {
     id.to_string().chars().take(SHORT_ID).collect()
 }
@@ -87,14 +87,8 @@ pub fn check(
     Ok(is_ignored.then(|| "--domainname is ignored with --uts host".to_owned()).into_iter().collect())
 }
 
-/// Adds the joined namespaces, the domain name, and the masked and read-only paths to a spec.
-pub fn apply(
-    spec: &mut Spec,
-    container: &ContainerSpec,
-    options: &ContainerOptions,
-    joined: &JoinedNamespaces,
-) {
-    set_domainname(spec, container, &options.domainname);
+/// Replaces the namespaces of a spec with those that its container joins.
+pub fn join(spec: &mut Spec, joined: &JoinedNamespaces) {
     let Some(linux) = spec.linux_mut() else { return };
     for (kind, path) in [(LinuxNamespaceType::Pid, &joined.pid), (LinuxNamespaceType::Ipc, &joined.ipc)] {
         let Some(path) = path else { continue };
@@ -102,6 +96,12 @@ pub fn apply(
         namespaces.retain(|namespace| namespace.typ() != kind);
         namespaces.push(built(LinuxNamespaceBuilder::default().typ(kind).path(path.clone()).build()));
     }
+}
+
+/// Adds the domain name, and the masked and read-only paths to a spec.
+pub fn apply(spec: &mut Spec, container: &ContainerSpec, options: &ContainerOptions) {
+    set_domainname(spec, container, &options.domainname);
+    let Some(linux) = spec.linux_mut() else { return };
     if let Some(paths) = &options.masked_paths {
         linux.set_masked_paths(Some(paths.clone()));
     }
@@ -161,7 +161,8 @@ mod tests {
         let (masked_paths, readonly_paths) = (Some(Vec::new()), Some(strings(&["/etc"])));
         let options = ContainerOptions { masked_paths, readonly_paths, ..Default::default() };
         let joined = JoinedNamespaces { pid: Some("/proc/7/ns/pid".into()), ipc: None };
-        apply(&mut spec, &ContainerSpec::default(), &options, &joined);
+        apply(&mut spec, &ContainerSpec::default(), &options);
+        join(&mut spec, &joined);
         let linux = spec.linux().as_ref().unwrap();
         assert_eq!(linux.masked_paths(), &Some(Vec::new()));
         assert_eq!(linux.readonly_paths(), &Some(strings(&["/sys/fs/cgroup/cpu", "/etc"])));

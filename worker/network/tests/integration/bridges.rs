@@ -63,7 +63,8 @@ fn at(text: &str) -> SocketAddr {
 async fn members_reach_each_other_and_the_outside_but_no_other_network_or_daemon_port() {
     let world = World::new().await;
     let mut config = world.config("node1");
-    config.node_access = NodeAccess { enabled: true, daemon_listeners: [at("0.0.0.0:2377")].into() };
+    config.node_access =
+        NodeAccess { enabled: true, daemon_listeners: [at("0.0.0.0:2377")].into(), metrics_listener: None };
     let network = Network::open(config, Vec::new()).await.unwrap().network;
     let (web, peer, other) =
         (member(&network, 1, 2).await, member(&network, 1, 9).await, member(&network, 2, 2).await);

@@ -11,8 +11,8 @@ use crate::world::{
     HOST_IPV4, HOST_IPV6, PEER_IPV4, PEER_IPV6, World, adopted, inside, ip, read_sysctl, sysctl,
 };
 
-const WITH_HOST: Access = Access { siblings: true, host: true };
-const WAY_OUT_ONLY: Access = Access { siblings: false, host: false };
+const WITH_HOST: Access = Access { host: true, ..Access::SIBLINGS };
+const WAY_OUT_ONLY: Access = Access { siblings: false, ..Access::SIBLINGS };
 
 fn assert_nobody_came(listener: &TcpListener) {
     assert_eq!(listener.accept().unwrap_err().kind(), ErrorKind::WouldBlock);

@@ -17,7 +17,7 @@ const HOST: [IpAddr; 2] = [HOST_IPV4, HOST_IPV6];
 async fn open(world: &World, listeners: &[&str]) -> Network {
     let mut config = world.config("node1");
     let daemon_listeners = listeners.iter().map(|listener| listener.parse().unwrap()).collect();
-    config.node_access = NodeAccess { enabled: true, daemon_listeners };
+    config.node_access = NodeAccess { enabled: true, daemon_listeners, metrics_listener: None };
     Network::open(config, Vec::new()).await.unwrap().network
 }
 

@@ -29,7 +29,7 @@ fn a_container_shares_processes_and_memory_with_another_and_leaves_no_process() 
     let mut start = node.describe(&second);
     let path = |kind: &str| Some(format!("/proc/{pid}/ns/{kind}").into());
     let joined = JoinedNamespaces { pid: path("pid"), ipc: path("ipc") };
-    standalone::apply(&mut start.spec, &second.container, &Default::default(), &joined);
+    standalone::join(&mut start.spec, &joined);
     let record = wait(&node.runtime.start(&start).unwrap());
 
     let output = text(&node.read(second.task, LogOptions::default()));

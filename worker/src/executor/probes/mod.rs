@@ -66,7 +66,12 @@ pub(super) async fn run(
         }
         _ => Health::new(plan, Duration::ZERO).with_grace(task.health_grace),
     };
-    let subject = Subject { peer: Peer::of(&node, task.id), node, task: task.id, spec: task.spec.clone() };
+    let subject = Subject {
+        peer: Peer::of(&node, task.network_holder()),
+        node,
+        task: task.id,
+        spec: task.spec.clone(),
+    };
     let mut asked = FuturesUnordered::new();
     loop {
         asked.extend(health.due(begun.elapsed()).into_iter().map(|(role, check)| ask(&subject, role, check)));

@@ -211,6 +211,11 @@ impl Volumes {
         Self { events: Some(events), ..self }
     }
 
+    /// Returns the directory of the named volumes, which may not exist.
+    pub(crate) fn directory(&self) -> &Path {
+        &self.named
+    }
+
     /// Returns the directory of a task's anonymous volumes, which may not exist.
     pub(crate) fn anonymous_dir(&self, task: TaskId) -> PathBuf {
         self.of_tasks.join(task.to_string())

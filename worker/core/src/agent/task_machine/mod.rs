@@ -1,6 +1,8 @@
 //! State machine of one task on the agent: the transitions that events and local commands cause.
 
 mod connecting;
+mod following;
+mod hooks;
 mod own;
 mod probing;
 mod restarting;
@@ -11,9 +13,11 @@ use crate::{
     listeners,
     task::{Step, after_exit, after_failure, next_step},
 };
+pub(super) use following::{Link, OwnerState};
+use hooks::Hooks;
 use probing::Probing;
 use proto::model::{
-    DesiredState, ExitStatus, StatusMessage, Task, TaskId, TaskReason, TaskState, TaskStatus,
+    DesiredState, ExitStatus, HookPhase, StatusMessage, Task, TaskId, TaskReason, TaskState, TaskStatus,
     container::STOP_GRACE_PERIOD,
 };
 use restarting::Restarting;
@@ -42,6 +46,10 @@ pub(super) struct TaskMachine {
     connect_at: Option<Duration>,
     probing: Probing,
     restarting: Restarting,
+    hooks: Hooks,
+    link: Link,
+    /// Whether its owner ended during this run, which stops it.
+    has_lost_owner: bool,
     /// The stop timeout that a user requested for this run, instead of the spec's.
     grace: Option<Duration>,
 }
@@ -70,6 +78,9 @@ impl TaskMachine {
             connect_at,
             probing,
             restarting: Restarting::default(),
+            hooks: Hooks::default(),
+            link: Link::default(),
+            has_lost_owner: false,
             grace: None,
         }
     }
@@ -156,7 +167,8 @@ impl TaskMachine {
 
     /// Whether it is to end, or is being stopped for another reason.
     pub(super) fn is_ending(&self) -> bool {
-        let is_being_stopped = matches!(self.work, Work::Draining { .. } | Work::Stopping { .. });
+        let is_being_stopped =
+            matches!(self.work, Work::Draining { .. } | Work::PreStop | Work::Stopping { .. });
         !self.has_ended() && (self.task.desired >= DesiredState::Shutdown || is_being_stopped)
     }
 
@@ -248,6 +260,7 @@ impl TaskMachine {
                     self.own_started(pid, now);
                 }
             }
+            Outcome::HooksEnded { phase, error } => self.hooks_ended(phase, error),
             Outcome::Probed(found) => self.found(found, now),
             Outcome::Drained if matches!(self.work, Work::Draining { .. }) => {
                 (self.work, self.drained) = (Work::Nothing, true);
@@ -287,6 +300,7 @@ impl TaskMachine {
         loop {
             let step = match next_step(self.task.desired, self.state()) {
                 Step::Start | Step::Await if self.is_unhealthy() => Step::Stop,
+                _ if self.has_lost_owner && !self.has_ended() => Step::Stop,
                 step => step,
             };
             let action = match (step, self.work) {
@@ -306,6 +320,9 @@ impl TaskMachine {
                     self.prepare()
                 }
                 (Step::Start, Work::Nothing) => self.begin(Work::Starting, Action::Start),
+                (Step::Start, Work::Started { pid }) if self.has_hooks_due(HookPhase::PostStart) => {
+                    self.run_post_start(pid)
+                }
                 (Step::Start, Work::Started { pid }) if self.probing.has_probes => self.await_ready(pid),
                 (Step::Start, Work::Started { pid }) if !listeners::are_awaited(&self.task.spec) => {
                     self.runs(pid, "started", now);
@@ -321,16 +338,28 @@ impl TaskMachine {
                 }
                 (Step::Stop, Work::Nothing | Work::Connecting) if self.is_to_drain() => self.drain(now),
                 (Step::Stop, Work::Draining { until }) if now.elapsed < until => return,
+                (Step::Stop, Work::Draining { .. }) => {
+                    (self.work, self.drained) = (Work::Nothing, true);
+                    continue;
+                }
+                (Step::Stop, Work::Preparing) => self.stop(now),
+                // Its deadline must not stay due while the stop waits.
+                (Step::Stop, Work::Awaiting { pid, .. }) => {
+                    self.work = Work::Started { pid };
+                    continue;
+                }
                 (
                     Step::Stop,
                     Work::Nothing
-                    | Work::Preparing
                     | Work::Connecting
                     | Work::Started { .. }
-                    | Work::Awaiting { .. }
-                    | Work::Probing { .. }
-                    | Work::Draining { .. },
-                ) => self.stop(now),
+                    | Work::PostStart { .. }
+                    | Work::Probing { .. },
+                ) => match self.has_hooks_due(HookPhase::PreStop) {
+                    _ if self.awaits_others() => return,
+                    true => self.run_pre_stop(),
+                    false => self.stop(now),
+                },
                 (Step::Await, Work::Nothing) if self.is_to_probe() => self.probe(),
                 (Step::Await, Work::Nothing) if self.is_to_connect(now) => {
                     let task = Box::new(self.task.clone());
@@ -352,7 +381,7 @@ impl TaskMachine {
     /// When the task wants to be looked at again, if nothing happens before.
     pub(super) fn deadline(&self) -> Option<Duration> {
         match self.work {
-            Work::Nothing if self.is_behind() => self.connect_at,
+            Work::Nothing if self.is_behind() && !self.awaits_others() => self.connect_at,
             work => work.deadline(),
         }
     }
@@ -386,10 +415,16 @@ impl TaskMachine {
         self.work = Work::Nothing;
         let (to, error) = match self.failed_probe() {
             Some(why) => (TaskState::Failed, Some(why)),
+            None if self.has_lost_owner => (TaskState::Shutdown, None),
             None => after_exit(self.task.desired, exit),
         };
+        let message = match to {
+            TaskState::Complete => "finished",
+            TaskState::Shutdown if self.task.desired <= DesiredState::Running => "stopped with its owner",
+            _ => to.as_str(),
+        };
         let not_listening = self.task.status.reason.filter(|reason| *reason == TaskReason::NotListening);
-        self.advance(to, if to == TaskState::Complete { "finished" } else { to.as_str() }, now);
+        self.advance(to, message, now);
         self.task.status.reason = not_listening.filter(|_| to == TaskState::Failed);
         self.task.status.exit = Some(exit);
         self.task.status.error = error.map(Into::into);

@@ -35,9 +35,9 @@ impl TaskMachine {
         Action::Probe(Box::new(self.task.clone()))
     }
 
-    /// Whether it is to be stopped because its probes say so.
+    /// Whether it must stop because a probe or a `post_start` hook has failed.
     pub(super) fn is_unhealthy(&self) -> bool {
-        self.may_run() && self.probing.unhealthy.is_some()
+        self.may_run() && (self.probing.unhealthy.is_some() || self.hooks.failure.is_some())
     }
 
     /// Applies a result of the probes.
@@ -67,9 +67,10 @@ impl TaskMachine {
         }
     }
 
-    /// Why it failed, if it was stopped because of its probes and not because that was wanted.
+    /// Returns its error, if it was stopped because of a probe or a hook and not by request.
     pub(super) fn failed_probe(&mut self) -> Option<String> {
         let is_wanted = self.task.desired <= DesiredState::Running;
-        self.probing.unhealthy.take().filter(|_| is_wanted).map(|why| format!("unhealthy: {why}"))
+        let unhealthy = self.probing.unhealthy.take().map(|why| format!("unhealthy: {why}"));
+        self.hooks.failure.take().or(unhealthy).filter(|_| is_wanted)
     }
 }

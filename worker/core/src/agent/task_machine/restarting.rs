@@ -44,7 +44,10 @@ impl TaskMachine {
         let has_run =
             status.running_at.is_some() || status.exit.is_some() || self.restarting.attempts.total > 0;
         let is_wanted = *desired == DesiredState::Running && !self.is_own();
-        has_run && is_wanted && meets_condition(&self.task) && !may_write_twice(&self.task)
+        has_run
+            && is_wanted
+            && (meets_condition(&self.task) || self.has_stopped_with_owner())
+            && !may_write_twice(&self.task)
     }
 
     /// Rules out a restart after this exit. The desired state is stored, so it binds the next agent too.
@@ -67,6 +70,10 @@ impl TaskMachine {
         if !self.is_restartable() {
             return;
         }
+        if self.has_stopped_with_owner() && self.work != Work::Preparing {
+            self.restarting.due = Some(now.elapsed);
+            return;
+        }
         let has_failed = self.state() == TaskState::Failed || self.work == Work::Preparing;
         let Restarting { attempts, due, running_since, .. } = &mut self.restarting;
         let ran = running_since.take().map_or(Duration::ZERO, |since| now.elapsed.saturating_sub(since));
@@ -78,9 +85,9 @@ impl TaskMachine {
 
     /// Returns when a restart begins if no manager is reachable then.
     pub(in crate::agent) fn restart_due(&self) -> Option<Duration> {
-        self.restarting
-            .due
-            .filter(|_| self.work == Work::Nothing && self.task.desired == DesiredState::Running)
+        self.restarting.due.filter(|_| {
+            self.work == Work::Nothing && self.task.desired == DesiredState::Running && self.may_restart()
+        })
     }
 
     /// Applies an outcome to a task that has ended.
@@ -102,7 +109,7 @@ impl TaskMachine {
     /// Begins, continues or cancels the restart of a task that has ended.
     pub(in crate::agent) fn proceed_with_restart(&mut self, is_isolated: bool, now: Now) -> Option<Action> {
         let due = self.restarting.due?;
-        let is_wanted = is_isolated && self.task.desired == DesiredState::Running;
+        let is_wanted = is_isolated && self.task.desired == DesiredState::Running && self.may_restart();
         match self.work {
             Work::Nothing if is_wanted && due <= now.elapsed => Some(self.prepare()),
             Work::Preparing | Work::RestartPrepared if !is_wanted => {
@@ -118,7 +125,9 @@ impl TaskMachine {
 
     fn reset_for_next_run(&mut self, now: Now) {
         let (last, attempt) = (&self.task.status, self.restarting.attempts.total);
-        let cause = last.error.as_deref().unwrap_or("exited with code 0");
+        let clean_exit =
+            if self.has_stopped_with_owner() { "its owner stopped" } else { "exited with code 0" };
+        let cause = last.error.as_deref().unwrap_or(clean_exit);
         let error = format!("restarted without a manager (attempt {attempt}): {cause}");
         let unready = |serial| Box::new(HealthStatus { serial, ready: false, message: error.clone() });
         self.task.status = TaskStatus {
@@ -130,6 +139,7 @@ impl TaskMachine {
             running_at: last.running_at,
             ..TaskStatus::new(now.wall)
         };
+        (self.hooks, self.has_lost_owner) = Default::default();
         (self.probing, self.connect_at) = (Probing::default(), None);
         (self.restarting.due, self.restarting.is_confirmed) = (None, false);
     }

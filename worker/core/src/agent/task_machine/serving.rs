@@ -1,6 +1,6 @@
 //! What is awaited of a held task's connections: the first before it counts as running, the last before it is stopped.
 
-use super::{Action, Now, TaskMachine, Work};
+use super::{Action, Now, OwnerState, TaskMachine, Work};
 use crate::listeners;
 use proto::model::{MountKind, TaskReason, TaskState};
 
@@ -8,7 +8,11 @@ impl TaskMachine {
     /// Whether connections may lead to it that are to end before it does. One that the managers do not
     /// name any more is in no balancing.
     pub(super) fn is_to_drain(&self) -> bool {
-        let is_balanced = self.state() == TaskState::Running && !self.task.addresses.is_empty();
+        // An owner that is ending drains the connections of the whole namespace.
+        let shares_address =
+            self.task.network_holder() != self.task.id && self.link.owner == Some(OwnerState::Up);
+        let is_balanced =
+            self.state() == TaskState::Running && (!self.task.addresses.is_empty() || shares_address);
         is_balanced && self.is_assigned() && !self.drained && !self.is_unhealthy()
     }
 

@@ -1,6 +1,8 @@
 //! The agent's promises, one situation at a time; `world` tries them in random histories.
 
 mod connections;
+mod followers;
+mod hooks;
 mod own;
 mod own_world;
 mod probes;

@@ -173,6 +173,9 @@ impl World {
             }
             Action::Probe(task) => unreachable!("no container of {} has probes", task.id),
             Action::AwaitListening(task) => self.come_of(task.id, Outcome::Listening),
+            Action::RunHooks(task, phase) => {
+                self.come_of(task.id, Outcome::HooksEnded { phase, error: None })
+            }
             Action::Drain(task) => self.come_of(task.id, Outcome::Drained),
             Action::Connect(task) => {
                 // It may just have ended.

@@ -4,7 +4,7 @@ use proto::model::{EndpointState, NetworkService, TaskId};
 
 use super::world::{addresses, ask, names, network, service, with};
 use crate::dns::{DnsResponse, Kind};
-use crate::oci_spec::default_hostname;
+use crate::oci_spec::standalone::default_hostname;
 
 /// Gives the tasks of a service these host names, in the order of their IDs.
 fn named(mut service: NetworkService, hostnames: &[&str]) -> NetworkService {
@@ -40,6 +40,11 @@ fn the_default_host_name_of_a_task_or_standalone_container_resolves() {
         web.endpoints = web.endpoints.into_values().map(|endpoint| (id, endpoint)).collect();
         let names = names(&[with(network(1, "front", false), vec![web])]);
         assert_eq!(ask(&names, &default_hostname(id), Kind::Ipv4), addresses(&["10.0.1.20"]));
+        assert_eq!(
+            ask(&names, &id.to_string()[1..13], Kind::Ipv4),
+            addresses(&["10.0.1.20"]),
+            "as before 0.4"
+        );
     }
 }
 
