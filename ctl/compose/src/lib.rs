@@ -66,6 +66,7 @@ pub fn read(source: &Source, profiles: &[String], report: &Report) -> Option<Loa
     let named = named.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned);
     let named: Vec<String> = if profiles.is_empty() { named.collect() } else { profiles.to_vec() };
     project.choose(&named, report);
+    project.resolve_followers(report);
     project.check_names(report);
     project.expand_volumes_from(report);
     project.resolve_links(report);

@@ -48,6 +48,8 @@ services:
     networks: {NAME: {}}
     ports: [{}]
     pre_start: [{}]
+    post_start: [{}]
+    pre_stop: [{}]
     secrets: [{}]
     ulimits: {NAME: {}}
     volumes: [{bind: {}, tmpfs: {}, volume: {}, x-backup: {}}]

@@ -1,4 +1,4 @@
-//! The DNS aliases that `container_name` and `links` give to services.
+//! The DNS aliases that `container_name`, `links` and the names of followers give to services.
 //!
 //! An alias applies to a whole network, whereas Docker shows a link only to the container that declares it. A name that would
 //! resolve to several services is therefore omitted.
@@ -18,28 +18,32 @@ pub fn implied(project: &Project, stack: &str, networks: &Networks, report: &Rep
     let mut owners: BTreeMap<(String, String), BTreeSet<&str>> = BTreeMap::new();
     let mut candidates: Vec<(&str, String, &At<String>)> = Vec::new();
     for (key, service) in &project.services {
-        let joined = networks.with_dns(service);
-        for (network, aliases) in &joined {
+        // A follower's names resolve to its owner.
+        let holder = project.network_holder(service);
+        let joined = networks.with_dns(holder);
+        if holder.key.value != *key {
+            candidates
+                .extend(joined.keys().map(|network| (holder.key.as_str(), network.clone(), &service.key)));
+        }
+        for (network, aliases) in joined.iter().filter(|_| holder.key.value == *key) {
             let aliases = aliases.iter().map(|alias| alias.value.clone());
             for name in aliases.chain([key.clone(), scoped(stack, key)]) {
                 owners.entry((network.clone(), name.to_ascii_lowercase())).or_default().insert(key.as_str());
             }
         }
         if let Some(name) = &service.container_name {
-            if joined.is_empty() {
-                warn(name, "it would be a DNS alias, but the service is in no network with DNS");
-            }
-            candidates.extend(joined.keys().map(|network| (key.as_str(), network.clone(), name)));
+            candidates.extend(joined.keys().map(|network| (holder.key.as_str(), network.clone(), name)));
         }
         for link in &service.links {
-            let Some((other, target)) = project.services.get_key_value(&link.service.value) else { continue };
+            let Some(target) = project.services.get(&link.service.value) else { continue };
+            let target = project.network_holder(target);
             let mut shared = networks.with_dns(target);
             shared.retain(|network, _| joined.contains_key(network));
             if shared.is_empty() {
                 warn(&link.service, "the two services share no network: attach both to one");
             }
             if let Some(alias) = &link.alias {
-                candidates.extend(shared.into_keys().map(|network| (other.as_str(), network, alias)));
+                candidates.extend(shared.into_keys().map(|network| (target.key.as_str(), network, alias)));
             }
         }
     }

@@ -3,7 +3,7 @@
 use super::{
     confinement,
     converter::{Converter, is_true, unique, unless_default},
-    health, mounts, payloads,
+    health, hooks, mounts, payloads,
     spec::NAMESPACE,
 };
 use crate::{
@@ -66,8 +66,8 @@ pub fn convert(
         init: cx.copy(field::INIT, &service.init).unwrap_or_default(),
         tty: is_true(&service.tty),
         stdin_open: is_true(&service.stdin_open),
-        post_start: Vec::new(),
-        pre_stop: Vec::new(),
+        post_start: hooks::convert(field::POST_START, &service.post_start, cx),
+        pre_stop: hooks::convert(field::PRE_STOP, &service.pre_stop, cx),
         ..Default::default()
     };
     container.labels.insert(NAMESPACE.to_owned(), stack.to_owned());

@@ -1,10 +1,13 @@
 //! Converts `devices`, `gpus`, and the devices and generic resources that a service reserves.
 
-use super::converter::{Converter, unique};
+use super::{
+    converter::{Converter, unique},
+    spec::spec_of,
+};
 use crate::spec::placement::generic_count;
 use compose::{
     At,
-    model::{DeviceRequest, Service},
+    model::{DeviceRequest, Project, Service},
 };
 use proto::{
     model::{
@@ -14,9 +17,10 @@ use proto::{
         field_path::{DEVICE, GENERIC_RESOURCE, NAMED_DEVICE},
         is_device_name, parse_device_choices,
     },
-    wire::TaskSpec,
+    wire::{StackSpec, TaskSpec},
 };
 
+use std::collections::BTreeSet;
 /// Sets the task's generic resources and CDI devices, and the container's device mappings.
 pub fn set(service: &Service, task: &mut TaskSpec, cx: &mut Converter) {
     let reservations = &service.deploy.reservations;
@@ -35,6 +39,23 @@ pub fn set(service: &Service, task: &mut TaskSpec, cx: &mut Converter) {
     if !mappings.is_empty() {
         let confinement = task.container.get_or_insert_default().confinement.get_or_insert_default();
         confinement.devices = cx.strings(DEVICE, &unique(mappings, |old, new| old.target == new.target));
+    }
+}
+
+/// Returns whether a service of a stack requests devices or generic resources.
+pub fn are_used(stack: &StackSpec) -> bool {
+    let mut tasks = stack.services.iter().filter_map(|service| service.spec.as_ref()?.task.as_ref());
+    tasks.any(|task| !task.generic.is_empty() || !task.devices.is_empty())
+}
+
+/// Marks the requested devices as shared, as they are in Compose. `generic_resources` stay exclusive, as in Swarm.
+pub fn share(stack: &mut StackSpec, project: &Project) {
+    for service in project.services.values() {
+        let Some(task) = spec_of(stack, &service.key).and_then(|spec| spec.task.as_mut()) else { continue };
+        let named = task.devices.iter().filter_map(|name| Some(name.split_once('=')?.0));
+        let mut kinds: BTreeSet<&str> = named.chain(task.generic.keys().map(String::as_str)).collect();
+        service.deploy.reservations.generic.iter().for_each(|(kind, _)| _ = kinds.remove(kind.as_str()));
+        task.shared_devices = kinds.into_iter().map(str::to_owned).collect();
     }
 }
 

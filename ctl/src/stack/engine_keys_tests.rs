@@ -85,7 +85,6 @@ fn volumes_from_copies_binds_and_volumes() {
 #[test]
 fn entries_that_have_no_effect_get_a_warning() {
     for (keys, expected) in [
-        ("container_name: c, network_mode: host", "no network with DNS"),
         ("links: [gone]", "`gone` is not defined"),
         ("links: [db], networks: [back]", "share no network"),
         ("volumes_from: [gone]", "`gone` is not defined"),

@@ -8,11 +8,14 @@ pub mod build_source;
 pub mod builds;
 mod confinement;
 mod container;
+pub mod container_names;
 mod converter;
 pub mod deployed;
-mod devices;
+pub mod devices;
 pub mod fixed_addresses;
+mod follows;
 mod health;
+pub mod hooks;
 pub mod image_source;
 pub mod kernel_options;
 mod logging;
@@ -52,6 +55,8 @@ mod engine_keys_tests;
 mod error_tests;
 #[cfg(test)]
 mod field_tests;
+#[cfg(test)]
+mod follows_tests;
 #[cfg(test)]
 mod golden;
 #[cfg(test)]

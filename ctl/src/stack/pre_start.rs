@@ -1,6 +1,6 @@
 //! The images of `pre_start` steps. The `compose` crate expands the steps into jobs.
 
-use super::spec::scoped;
+use super::spec::spec_of;
 use compose::model::Project;
 use proto::wire::{StackSpec, TaskSpec};
 
@@ -17,8 +17,7 @@ pub fn share_images(stack: &mut StackSpec, project: &Project) {
 }
 
 fn task_of<'a>(stack: &'a mut StackSpec, key: &str) -> Option<&'a mut TaskSpec> {
-    let name = scoped(&stack.name, key);
-    stack.services.iter_mut().filter_map(|it| it.spec.as_mut()).find(|it| it.name == name)?.task.as_mut()
+    spec_of(stack, key)?.task.as_mut()
 }
 
 #[cfg(test)]

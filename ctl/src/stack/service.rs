@@ -3,7 +3,7 @@
 use super::{
     autoscale, builds, container,
     converter::{Converter, unless_default},
-    devices, fixed_addresses, kernel_options, logging,
+    devices, fixed_addresses, follows, kernel_options, logging,
     networks::Networks,
     payloads, placement,
     ports::ChosenPorts,
@@ -19,7 +19,10 @@ use compose::{
     model::{Deploy, Project, Service},
 };
 use proto::{
-    model::{self, MinAvailable, Preemption, Priority, field_path as field, stack::PRE_START_LABEL},
+    model::{
+        self, MinAvailable, Preemption, Priority, field_path as field, name::SERVICE_NAME_CHARS_MAX,
+        stack::PRE_START_LABEL,
+    },
     wire::{
         self,
         service_spec::{Mode, Replicated},
@@ -43,7 +46,7 @@ pub fn service_spec(
         container: Some(container::convert(service, &image, stack, project, cx)),
         restart: rollout::restart_policy(service, cx),
         log: service.logging.as_ref().and_then(|logging| logging::convert(logging, cx)),
-        follows: None,
+        follows: follows::convert(service, stack, cx),
         ..Default::default()
     };
     resources::set(service, &mut task, cx);
@@ -87,12 +90,21 @@ pub fn service_spec(
         &mut spec,
         deploy.placement.constraints.iter().map(|it| &it.value),
     );
+    if spec.name.len() > SERVICE_NAME_CHARS_MAX {
+        let message = format!(
+            "with the stack's name, it has {} characters, and the limit is {SERVICE_NAME_CHARS_MAX}: use a shorter stack name or key",
+            spec.name.len()
+        );
+        cx.reject(field::NAME, &service.key, message);
+    }
     validate(spec.clone(), cx);
     // This moves the command, so it follows the validation of the command's entries.
     if service.clears_entrypoint {
         entrypoint::clear(spec.task.get_or_insert_default().container.get_or_insert_default());
     }
-    for dependency in service.depends_on.iter().filter(|dependency| dependency.restart) {
+    // A follower does restart with its owner.
+    let owner = service.follows.as_ref().map(|follows| &follows.owner.value);
+    for dependency in service.depends_on.iter().filter(|it| it.restart && Some(&it.service.value) != owner) {
         let message = "restart is ignored: updating the dependency does not restart this service";
         cx.warn(&dependency.service, message);
     }

@@ -50,7 +50,7 @@ pub fn locator(project: &Project, stack: &str, report: &Report) -> impl Fn(&Prob
 }
 
 fn convert(project: &Project, stack: &str, origins: &mut StackOrigins, report: &Report) -> wire::StackSpec {
-    if let Err(error) = stack.parse::<Name>() {
+    if let Err(error) = Name::short(stack) {
         let place = project.name.as_ref().map(|name| (name.place.clone(), name.path.clone()));
         let (place, path) =
             place.unwrap_or_else(|| (compose::SourceLocation::outside("STACK"), Default::default()));
@@ -98,6 +98,12 @@ fn dependencies(service: &Service, project: &Project, stack: &str) -> Vec<wire::
 /// Returns the name that an object of a stack has in the cluster.
 pub fn scoped(stack: &str, key: &str) -> String {
     format!("{stack}_{key}")
+}
+
+/// Returns the spec of the service with this key.
+pub(super) fn spec_of<'a>(stack: &'a mut wire::StackSpec, key: &str) -> Option<&'a mut wire::ServiceSpec> {
+    let name = scoped(&stack.name, key);
+    stack.services.iter_mut().filter_map(|it| it.spec.as_mut()).find(|it| it.name == name)
 }
 
 /// Returns the cluster names of the volumes that have neither `name` nor `external`.

@@ -204,13 +204,10 @@ services:
     assert_eq!(confinement(spec.services[0].spec.clone().unwrap()), confinement(expected));
 
     let devices =
-        "services: {web: {image: x, devices: [{source: /dev/sda, permissions: r}], pid: 'service:db'}}";
+        "services: {web: {image: x, devices: [{source: /dev/sda, permissions: r}], pid: 'container:db'}}";
     let (_, errors, _) = shop_of("f.yml", &[("f.yml", devices)]);
     assert_eq!(errors.len(), 1, "{errors:?}");
-    assert!(
-        errors[0].contains("services.web.pid: `service:db` is not supported, because the other container"),
-        "{errors:?}"
-    );
+    assert!(errors[0].contains("services.web.pid: `container:db` is not supported"), "{errors:?}");
 }
 
 #[test]

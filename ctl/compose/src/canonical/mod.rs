@@ -14,6 +14,9 @@ use crate::{
     report::Report,
 };
 
+/// The keys of a service whose entries have their own `environment`.
+pub(crate) const HOOK_KEYS: [&str; 3] = ["pre_start", "post_start", "pre_stop"];
+
 /// What relative paths are relative to.
 pub struct Home<'a> {
     /// The folder of the project.
@@ -84,8 +87,10 @@ fn service(node: &mut Node, path: &KeyPath, home: &Home, report: &Report) {
         let words = [Node::text("CMD-SHELL", &test.place), Node::text(text, &test.place)];
         test.value = Value::List(words.into());
     }
-    let steps = service.get_mut("pre_start").and_then(list_mut).into_iter().flatten();
-    steps.filter_map(Node::as_map_mut).for_each(|step| pairs(step, "environment"));
+    for key in HOOK_KEYS {
+        let hooks = service.get_mut(key).and_then(list_mut).into_iter().flatten();
+        hooks.filter_map(Node::as_map_mut).for_each(|hook| pairs(hook, "environment"));
+    }
     names_to_map(service, "networks", |_| Value::Null);
     names_to_map(service, "depends_on", |place| {
         let key = |text: &str| Key { text: text.into(), place: place.clone() };

@@ -27,7 +27,8 @@ impl Loader<'_> {
             if let Some(environment) = service.get_mut("environment").and_then(Node::as_map_mut) {
                 self.inherit(environment, scope);
             }
-            if let Some(Node { value: Value::List(steps), .. }) = service.get_mut("pre_start") {
+            for key in crate::canonical::HOOK_KEYS {
+                let Some(Node { value: Value::List(steps), .. }) = service.get_mut(key) else { continue };
                 let own = steps
                     .iter_mut()
                     .filter_map(|step| step.as_map_mut()?.get_mut("environment")?.as_map_mut());

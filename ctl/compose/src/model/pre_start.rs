@@ -86,6 +86,11 @@ impl Project {
             format!("the step's name `{key}` is that of another service: rename that service")
         } else if self.services.len() >= SERVICES_MAX {
             format!("services and steps exceed the limit of {SERVICES_MAX} per stack: split the stack")
+        } else if let Some(follows) = &service.follows {
+            format!(
+                "a step runs once, so it cannot join the tasks of `{}`: move the command into the entrypoint",
+                follows.owner.value
+            )
         } else if service.deploy.schedule.is_some() || service.deploy.follow_image.is_some() {
             "a step runs in a deployment, not before a scheduled run or an automatic image update: move the command into the entrypoint".to_owned()
         } else {
@@ -110,6 +115,8 @@ fn job(service: &Service, step: PreStart, key: At<String>, depends_on: Vec<Depen
         healthcheck: Some(disabled_healthcheck(&step.at)),
         build: None,
         container_name: None,
+        post_start: Vec::new(),
+        pre_stop: Vec::new(),
         ports: Vec::new(),
         routes: Vec::new(),
         restart: None,

@@ -1,9 +1,10 @@
 //! A service.
 
 use super::{
-    Attachment, Build, Confinement, Dependency, Deploy, Disks, FileReference, Healthcheck, KernelOption,
-    Link, Mount, Port, PreStart, PullPolicy, Route, StepOf, VolumesFrom, confinement, device_requests, disks,
-    kernel_options, links, mounts, network, pre_start, references, routes, volumes_from,
+    Attachment, Build, Confinement, Dependency, Deploy, Disks, FileReference, Follows, Healthcheck, Hook,
+    KernelOption, Link, Mount, Port, PreStart, PullPolicy, Route, StepOf, VolumesFrom, confinement,
+    device_requests, disks, follows, hooks, kernel_options, links, mounts, network, pre_start, references,
+    routes, volumes_from,
 };
 use crate::{
     fields::Fields,
@@ -23,7 +24,7 @@ pub struct Service {
     pub build: Option<Build>,
     /// The pull policy, if the file sets one.
     pub pull_policy: Option<At<PullPolicy>>,
-    /// An additional DNS name in all of its networks.
+    /// An additional name of its containers, also in DNS.
     pub container_name: Option<At<String>>,
     /// The services that it reaches under additional DNS names.
     pub links: Vec<Link>,
@@ -111,6 +112,12 @@ pub struct Service {
     pub depends_on: Vec<Dependency>,
     /// The steps that run before it starts. Once the project is read, they are services, and this is empty.
     pub pre_start: Vec<PreStart>,
+    /// The commands that run in its container after each start.
+    pub post_start: Vec<Hook>,
+    /// The commands that run in its container before the stop signal.
+    pub pre_stop: Vec<Hook>,
+    /// The service whose namespaces it joins.
+    pub follows: Option<Follows>,
     /// Set if it is a `pre_start` step of another service.
     pub step_of: Option<StepOf>,
     /// Its secrets.
@@ -130,7 +137,7 @@ pub enum NetworkMode {
     Bridge,
     /// The node's interfaces.
     Host,
-    /// Nothing.
+    /// No network of its own, as for a follower.
     None,
 }
 
@@ -165,8 +172,6 @@ const NOT_HONOURED: &[(&str, &str)] = &[
     ("external_links", "attach both services to the same network instead"),
     ("isolation", "applies only to Windows containers"),
     ("models", "AI models are not supported"),
-    ("post_start", "lifecycle hooks are not supported"),
-    ("pre_stop", "lifecycle hooks are not supported"),
     ("provider", "provider services are not supported; a service must run a container"),
     ("storage_opt", "storage driver options, such as a size limit, are not supported"),
     ("use_api_socket", "the API socket is not mounted into containers"),
@@ -189,7 +194,7 @@ impl Service {
         // With a build, an empty image, typically from `${NAME:-}`, counts as unset.
         let has_build = fields.get("build").is_some();
         let image = fields.text("image").filter(|image| !(has_build && image.is_empty()));
-        let service = Service {
+        let mut service = Service {
             build: Build::read(&fields, image.is_some()),
             pull_policy: PullPolicy::read(&fields, has_build),
             container_name: fields.nonempty_text("container_name"),
@@ -237,6 +242,9 @@ impl Service {
             healthcheck: fields.fields("healthcheck").map(Healthcheck::read),
             depends_on: references::dependencies(&fields),
             pre_start: pre_start::read(&fields, node),
+            post_start: hooks::read(&fields, "post_start"),
+            pre_stop: hooks::read(&fields, "pre_stop"),
+            follows: None,
             step_of: None,
             secrets: references::files(&fields, "secrets"),
             configs: references::files(&fields, "configs"),
@@ -244,6 +252,7 @@ impl Service {
             confinement: confinement::read(&fields),
             key,
         };
+        service.follows = follows::read(&fields, &mut service.confinement);
         fields.accepted(&["extends", "env_file", "label_file"]);
         fields.not_honoured(NOT_HONOURED);
         if let (Some(mode), false) = (&service.network_mode, service.networks.is_empty()) {
@@ -359,9 +368,13 @@ fn network_mode(fields: &Fields) -> Option<At<NetworkMode>> {
         "bridge" | "default" => Ok(NetworkMode::Bridge),
         "host" => Ok(NetworkMode::Host),
         "none" => Ok(NetworkMode::None),
-        other => Err(format!(
-            "`{other}` is not supported, because containers may run on different nodes: use bridge, host or none, or networks:"
+        other if other.starts_with(follows::PREFIX) => Ok(NetworkMode::None),
+        other if other.starts_with("container:") => Err(format!(
+            "`{other}` is not supported, because a container exists on one node only: use service:NAME with a service of this project"
         )),
+        other => {
+            Err(format!("`{other}` is not supported: use bridge, host, none or service:NAME, or networks:"))
+        }
     };
     fields.report.read(&mode, read).map(|value| mode.with(value))
 }

@@ -10,15 +10,15 @@ use crate::{
     commands::{cluster_support, payload::content},
     error::{CliError, ComposeErrors},
     stack::{
-        self, backups, deployed, fixed_addresses, kernel_options, one_shot, project_files::Checkout,
-        rejected, replication, split_keys, stack_spec,
+        self, backups, container_names, deployed, devices, fixed_addresses, hooks, kernel_options, one_shot,
+        project_files::Checkout, rejected, replication, split_keys, stack_spec,
     },
 };
 use compose::{Loaded, Report, Source};
 use proto::{
     content_digest::{Algorithm, ContentDigest},
     convert::check_stack_size,
-    model::cluster::{STORAGE_LEVEL, VOLUMES_LEVEL},
+    model::cluster::{FOLLOWERS_LEVEL, STORAGE_LEVEL, VOLUMES_LEVEL},
     wire::{ApplyStackRequest, Content, GetClusterRequest, ListNetworksRequest, ServiceSpec, StackSpec},
 };
 use std::{collections::BTreeMap, path::Path};
@@ -148,6 +148,13 @@ impl Read {
     ) -> Result<Report, CliError> {
         let report = Report::default();
         one_shot::disable_restarts(spec, &self.loaded.project);
+        container_names::label(spec, &self.loaded.project);
+        if devices::are_used(spec) || hooks::are_used(&self.loaded.project) {
+            match cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level {
+                FOLLOWERS_LEVEL.. => devices::share(spec, &self.loaded.project),
+                _ => hooks::drop_unsupported(spec, &self.loaded.project, &report),
+            }
+        }
         deployed::keep_binds(spec, &self.loaded.project, services);
         split_keys::keep_in_services(spec, &self.loaded.project, services, &report);
         crate::stack::ports::choose_free(spec, &self.loaded.project, services);
