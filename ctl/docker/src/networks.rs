@@ -34,17 +34,21 @@ enum Found {
     Cluster(Network),
 }
 
-/// Lists the networks that match, without their containers. Only a manager with quorum includes the cluster's.
+/// Lists the networks that match, without their containers. Without access to the cluster, only those of its
+/// networks are included that this node is in.
 pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(FILTERS)?;
     check_values(&filters)?;
-    let (mut locals, mut of_cluster) = (locals(backend).await?, Vec::new());
+    let (mut locals, mut of_cluster, mut of_node) = (locals(backend).await?, Vec::new(), Vec::new());
     if filters.any("type", |kind| kind == "custom") {
         let is_for_cluster = !filters.any("scope", |scope| scope == "local")
             || !filters.any("driver", |driver| driver != "overlay")
             || filters.values("label").iter().any(|label| label.starts_with(STACK_LABEL));
         let wait = if is_for_cluster { Wait::ForLeader } else { Wait::Briefly };
-        of_cluster = cluster_networks(backend, wait).await?.unwrap_or_default();
+        match cluster_networks(backend, wait).await? {
+            Some(networks) => of_cluster = networks,
+            None => of_node = joined(backend).await,
+        }
     }
     locals.retain(|network| matching::local_network(network, &filters));
     of_cluster.retain(|network| matching::network(network, &filters));
@@ -54,6 +58,9 @@ pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
     }
     for network in of_cluster {
         listed.push(InspectedNetwork::new(network, &Surroundings::default(), false));
+    }
+    for network in of_node.into_iter().filter(|it| matching::network(&local::as_network(it), &filters)) {
+        listed.push(InspectedNetwork::joined(LocalNetwork { members: Vec::new(), ..network }));
     }
     Ok(ApiResponse::ok(&listed))
 }
@@ -70,9 +77,14 @@ fn check_values(filters: &Filters) -> Result<(), FilterError> {
 
 /// Describes one network.
 pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
-    let inspected = match find(backend, &call.name, call.query.get("scope")).await? {
-        Found::Local(network) => InspectedNetwork::local(network),
-        Found::Cluster(network) => {
+    let scope = call.query.get("scope");
+    let inspected = match find(backend, &call.name, scope).await {
+        Err(error) if error.status == StatusCode::NOT_FOUND && matches!(scope, None | Some("" | "swarm")) => {
+            InspectedNetwork::joined(local::find(&joined(backend).await, &call.name).ok_or(error)?.clone())
+        }
+        Err(error) => return Err(error),
+        Ok(Found::Local(network)) => InspectedNetwork::local(network),
+        Ok(Found::Cluster(network)) => {
             let around = surroundings(backend, vec![network.id.clone()]).await?;
             InspectedNetwork::new(network, &around, call.query.flag("verbose"))
         }
@@ -251,6 +263,15 @@ pub async fn locals(backend: &Backend) -> Result<Vec<LocalNetwork>, ApiError> {
         Err(_) if backend.is_out_of_service() => Ok(predefined::networks().collect()),
         Err(status) => Err(status.into()),
     }
+}
+
+/// Returns the cluster's networks that this node is in, if it is a worker. A manager's own view may be outdated.
+async fn joined(backend: &Backend) -> Vec<LocalNetwork> {
+    if (backend.place)() == ClusterMembership::Manager {
+        return Vec::new();
+    }
+    let listed = backend.engine().list_local_networks(ListLocalNetworksRequest {}).await;
+    listed.map(|listed| listed.into_inner().cluster_networks).unwrap_or_default()
 }
 
 /// Returns the cluster's networks; `None` without access to them.

@@ -1,7 +1,10 @@
 //! Creating, updating and removing services.
 
 use crate::{ApiError, ApiResponse, Backend, Call, feature_level::require, settling::create_service};
-use docker_core::{feature_level, names, service};
+use docker_core::{
+    feature_level, names,
+    service::{self, as_sent},
+};
 use http::StatusCode;
 use proto::{
     network_promotion::promote_for,
@@ -31,7 +34,8 @@ struct Updated {
 /// Creates a service, with a name that is made up if there is none.
 pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
     let sent: Value = call.json().await?;
-    let mut spec = service::read(sent, None, call.version)?;
+    let mut spec = service::read(sent.clone(), None, call.version)?;
+    as_sent::record(&sent, None, &mut spec);
     if spec.name.is_empty() {
         spec.name = names::random()
             .map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
@@ -55,7 +59,8 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
         // The Docker CLI sends `none` since version 29.
         None | Some("none") => {
             let sent: Value = call.json().await?;
-            let mut spec = service::read(sent, present.spec, call.version)?;
+            let mut spec = service::read(sent.clone(), present.spec.clone(), call.version)?;
+            as_sent::record(&sent, Some(&present), &mut spec);
             require(backend, feature_level::of_service(&spec)).await?;
             promote_for(&mut backend.engine(), &mut control, &mut spec).await?;
             // None: as before, which is what `registryAuthFrom` asks for. A spec that comes back has its own login.
@@ -63,6 +68,20 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
             let request =
                 UpdateServiceRequest { service: present.id, version, spec: Some(spec), registry_login };
             control.update_service(request).await?;
+        }
+        // There is no revision to return to, but the client has seen a `PreviousSpec`.
+        Some("previous")
+            if present.previous_spec.is_none() && as_sent::spec_before_scaling(&present).is_some() =>
+        {
+            let spec = as_sent::spec_before_scaling(&present);
+            control
+                .update_service(UpdateServiceRequest {
+                    service: present.id,
+                    version,
+                    spec,
+                    registry_login: None,
+                })
+                .await?;
         }
         Some("previous") => {
             // Docker's clients expect the number of replicas back too.

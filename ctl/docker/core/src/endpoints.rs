@@ -93,7 +93,7 @@ endpoints! {
     SystemPing "GET" "/_ping" Yes;
     SystemPingHead "HEAD" "/_ping" Yes;
     ImageCommit "POST" "/commit" Yes;
-    SystemEvents "GET" "/events" Partly("the containers of services are reported by managers only; there are no plugin or daemon events");
+    SystemEvents "GET" "/events" Partly("there are no plugin or daemon events");
     SystemDataUsage "GET" "/system/df" Yes;
     ImageGet "GET" "/images/{name}/get" Yes;
     ImageGetAll "GET" "/images/get" Yes;

@@ -7,6 +7,14 @@ use std::collections::BTreeMap;
 /// The name by which clients know an engine among the components.
 const ENGINE: &str = "Engine";
 
+/// The release of Docker Engine that introduced the newest supported API version.
+const DOCKER_RELEASE: &str = "29.0.0";
+
+/// Returns the version that Docker's clients compare with their minimum, followed by Shoal's own as build metadata.
+pub fn engine_version(own: &str) -> String {
+    format!("{DOCKER_RELEASE}+shoal.{own}")
+}
+
 /// The answer to `/version`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -55,8 +63,11 @@ impl EngineVersion {
         let details = details.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
         EngineVersion {
             platform: Platform { name: "Shoal" },
-            components: vec![Component { name: ENGINE, version: version.to_owned(), details }],
-            version: version.to_owned(),
+            components: vec![
+                Component { name: ENGINE, version: engine_version(version), details },
+                Component { name: "Shoal", version: version.to_owned(), details: BTreeMap::new() },
+            ],
+            version: engine_version(version),
             api_version: newest,
             min_api_version: min,
             git_commit: "",

@@ -136,12 +136,22 @@ pub struct Host<'a> {
 /// What nodes have built in.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Plugins {
-    volume: Vec<String>,
-    network: [&'static str; 5],
-    log: [&'static str; 7],
+pub(crate) struct Plugins {
+    pub volume: Vec<String>,
+    pub network: [&'static str; 5],
+    pub log: [&'static str; 7],
 }
 
+impl Plugins {
+    /// Returns a node's drivers, including the built-in ones.
+    pub(crate) fn of(node: &NodeDescription) -> Self {
+        Self {
+            volume: [LOCAL_DRIVER.to_owned()].into_iter().chain(node.volume_plugins.clone()).collect(),
+            network: ["bridge", "host", "macvlan", "null", "overlay"],
+            log: LogDriver::ALL.map(LogDriver::name),
+        }
+    }
+}
 /// Where a runtime is found is known to its node only.
 #[derive(Debug, Serialize)]
 struct Runtime {
@@ -215,14 +225,7 @@ impl Info {
             images: node.images,
             driver: "overlay2",
             driver_status: Vec::new(),
-            plugins: Plugins {
-                volume: [LOCAL_DRIVER.to_owned()]
-                    .into_iter()
-                    .chain(description.volume_plugins.clone())
-                    .collect(),
-                network: ["bridge", "host", "macvlan", "null", "overlay"],
-                log: LogDriver::ALL.map(LogDriver::name),
-            },
+            plugins: Plugins::of(&description),
             cgroups,
             ipv4_forwarding: true,
             debug: node.debug,
@@ -247,7 +250,7 @@ impl Info {
             name: description.hostname.clone(),
             labels: labels(&description),
             experimental_build: false,
-            server_version: node.version.clone(),
+            server_version: crate::engine::engine_version(&node.version),
             runtimes: [OWN_RUNTIME.to_owned()]
                 .into_iter()
                 .chain(names)

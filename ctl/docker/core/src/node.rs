@@ -4,6 +4,7 @@ use crate::{
     cluster::TlsInfo,
     fields::{Head, sorted},
     generic_resource::{GenericResource, offered},
+    info::Plugins,
     times::nanos,
     words,
 };
@@ -85,8 +86,6 @@ struct Engine {
     /// Not docker's: beside the cluster's own.
     #[serde(skip_serializing_if = "crate::omit::empty")]
     runtimes: Vec<String>,
-    /// Without those that every node has.
-    #[serde(skip_serializing_if = "crate::omit::empty")]
     plugins: Vec<Plugin>,
 }
 
@@ -201,7 +200,9 @@ impl From<Node> for InspectedNode {
 }
 
 fn description(description: NodeDescription) -> Description {
-    let plugins = description.volume_plugins.into_iter();
+    let Plugins { volume, network, log } = Plugins::of(&description);
+    let built_in = log.map(|name| ("Log", name)).into_iter().chain(network.map(|name| ("Network", name)));
+    let plugins = built_in.chain(volume.iter().map(|name| ("Volume", name.as_str())));
     Description {
         hostname: description.hostname,
         platform: Platform { architecture: description.arch, os: description.os },
@@ -214,7 +215,7 @@ fn description(description: NodeDescription) -> Description {
             engine_version: description.version,
             labels: sorted(&description.engine_labels),
             runtimes: description.runtimes,
-            plugins: plugins.map(|name| Plugin { r#type: "Volume", name }).collect(),
+            plugins: plugins.map(|(r#type, name)| Plugin { r#type, name: name.to_owned() }).collect(),
         },
         tls_info: None,
     }

@@ -14,6 +14,7 @@ use proto::{
 use serde::{Deserialize, Serialize};
 use std::{borrow::Cow, collections::BTreeMap};
 
+pub mod as_sent;
 mod autoscale;
 mod read;
 mod schedule;
@@ -310,7 +311,7 @@ impl From<wire::Service> for InspectedService {
 }
 
 /// A service in words that docker's clients know: to them an update that waits for a person is paused.
-pub fn in_known_words(mut service: wire::Service) -> wire::Service {
+fn in_known_words(mut service: wire::Service) -> wire::Service {
     // They take each job to have begun.
     if service.spec.as_ref().is_some_and(|spec| spec.schedule.is_some()) {
         service.job.get_or_insert_default();

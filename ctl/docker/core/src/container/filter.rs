@@ -2,7 +2,7 @@
 
 use crate::{
     container::{
-        names::resolve,
+        names::{container_name, resolve},
         parts::KnownContainer,
         ports::{self, Port},
     },
@@ -114,7 +114,10 @@ fn creation_order(
 fn matches(known: &KnownContainer, filters: &Filters) -> bool {
     let (name, labels) = (known.name(), known.labels());
     filters.any("id", |prefix| known.long_id().starts_with(prefix))
-        && (filters.any_pattern("name", &name) || filters.any_pattern("name", &format!("/{name}")))
+        && [name.as_str()]
+            .into_iter()
+            .chain(container_name(known.task_ref()))
+            .any(|name| filters.any_pattern("name", name) || filters.any_pattern("name", &format!("/{name}")))
         && filters.labels("label", |key| labels.get(key).map(String::as_str))
         && filters.any("status", |state| known.state_name() == state)
         && filters.any("health", |health| known.health() == health)

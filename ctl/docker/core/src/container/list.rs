@@ -5,7 +5,7 @@ pub use super::filter::{FILTERS, chosen, chosen_with};
 use crate::{
     container::{
         config::command_line, endpoint::Endpoint, host::HostConfig, inspect::Size, mount_point::MountPoint,
-        parts::KnownContainer, ports::Port,
+        names::container_name, parts::KnownContainer, ports::Port,
     },
     times::in_words,
     version::ApiVersion,
@@ -70,7 +70,11 @@ impl ListedContainer {
         let health = if known.has_process() { known.health() } else { "none" };
         ListedContainer {
             id: known.long_id(),
-            names: vec![format!("/{}", known.name())],
+            names: [known.name().as_str()]
+                .into_iter()
+                .chain(container_name(known.task_ref()))
+                .map(|name| format!("/{name}"))
+                .collect(),
             image: known.spec().image.clone(),
             image_id: known.image_id().to_owned(),
             command: command(known),

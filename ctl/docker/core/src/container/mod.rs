@@ -97,6 +97,9 @@ pub struct ContainerSpec {
     post_start: Vec<hook::Hook>,
     #[serde(skip_serializing_if = "crate::omit::empty")]
     pre_stop: Vec<hook::Hook>,
+    /// Only the Docker API returns it.
+    #[serde(skip_deserializing, skip_serializing_if = "crate::omit::empty")]
+    pub(crate) isolation: Option<&'static str>,
     #[serde(flatten)]
     confinement: Confinement,
 }
@@ -188,6 +191,7 @@ impl From<wire::ContainerSpec> for ContainerSpec {
             kernel_options: container.kernel.map(Into::into),
             post_start: container.post_start.into_iter().map(Into::into).collect(),
             pre_stop: container.pre_stop.into_iter().map(Into::into).collect(),
+            isolation: None,
             confinement: container.confinement.unwrap_or_default().into(),
         }
     }

@@ -4,8 +4,8 @@ use crate::{
     container::parts::KnownContainer,
     task::{full_name, name, service_name},
 };
-use proto::container_id::task_id;
 use proto::wire::{DesiredState, Task, TaskState, TaskStatus};
+use proto::{container_id::task_id, model::stack::CONTAINER_NAME_LABEL};
 
 /// Whether a task has, or had, a container.
 pub fn has_container(task: &Task) -> bool {
@@ -40,7 +40,7 @@ pub enum LookupError {
 }
 
 /// Finds a container as Docker does: by its ID, its name, or a unique ID prefix of any length. `SERVICE.SLOT` is the
-/// newest container in that slot.
+/// newest container in that slot, and so is the `container_name` of a service.
 pub fn resolve<'a>(all: &'a [KnownContainer], wanted: &str) -> Result<&'a KnownContainer, LookupError> {
     let bare = wanted.strip_prefix('/').unwrap_or(wanted);
     let containers = || all.iter().filter(|known| known.is_standalone() || has_container(known.task_ref()));
@@ -52,7 +52,11 @@ pub fn resolve<'a>(all: &'a [KnownContainer], wanted: &str) -> Result<&'a KnownC
             .filter(|known| !known.is_standalone() && name(known.task_ref(), true) == bare)
             .max_by_key(|known| (is_wanted(known.task_ref()), known.task_ref().created_at))
     };
-    if let Some(known) = exact.or_else(named).or_else(newest_in_slot) {
+    let by_container_name = || {
+        let task = by_container_name(containers().map(KnownContainer::task_ref), bare)?;
+        containers().find(|known| known.id() == task.id)
+    };
+    if let Some(known) = exact.or_else(named).or_else(newest_in_slot).or_else(by_container_name) {
         return Ok(known);
     }
     let mut by_prefix = containers().filter(|known| !bare.is_empty() && known.id().starts_with(bare));
@@ -63,7 +67,7 @@ pub fn resolve<'a>(all: &'a [KnownContainer], wanted: &str) -> Result<&'a KnownC
     }
 }
 
-/// Finds the task whose container has this name: an id or the beginning of one, `SERVICE.SLOT.ID`, or `SERVICE.SLOT`.
+/// Finds a task by its ID or a prefix of it, as `SERVICE.SLOT.ID` or `SERVICE.SLOT`, or by its `container_name`.
 pub fn find<'a>(tasks: &'a [Task], wanted: &str) -> Option<&'a Task> {
     let wanted = wanted.strip_prefix('/').unwrap_or(wanted);
     let by_id = tasks.iter().find(|task| task.id == task_id(wanted) || full_name(task) == wanted);
@@ -75,7 +79,7 @@ pub fn find<'a>(tasks: &'a [Task], wanted: &str) -> Option<&'a Task> {
         let mut begin = tasks.iter().filter(|task| is_prefix(wanted) && task.id.starts_with(wanted));
         begin.next().filter(|_| begin.next().is_none())
     };
-    by_id.or_else(newest_of_slot).or_else(by_prefix)
+    by_id.or_else(newest_of_slot).or_else(|| by_container_name(tasks.iter(), wanted)).or_else(by_prefix)
 }
 
 /// The same, where a service stands for the first of its tasks that runs.
@@ -83,6 +87,23 @@ pub fn find_or_first<'a>(tasks: &'a [Task], wanted: &str) -> Option<&'a Task> {
     let of_service = tasks.iter().filter(|task| service_name(task) == wanted && is_wanted(task));
     let first = of_service.min_by_key(|task| (task.slot.parse::<u64>().unwrap_or(0), task.created_at));
     first.or_else(|| find(tasks, wanted))
+}
+
+/// Returns the `container_name` of a task's service, as of the task's creation.
+pub fn container_name(task: &Task) -> Option<&str> {
+    task.spec.as_ref()?.labels.get(CONTAINER_NAME_LABEL).map(String::as_str)
+}
+
+/// Returns the current task with a `container_name`, unless several services have it.
+fn by_container_name<'a>(tasks: impl Iterator<Item = &'a Task>, wanted: &str) -> Option<&'a Task> {
+    let mut named: Vec<&Task> = tasks.collect();
+    // Any user can choose the name, so it must not hide a short ID.
+    if wanted.len() >= 12 && named.iter().any(|task| task.id.starts_with(wanted)) {
+        return None;
+    }
+    named.retain(|task| container_name(task) == Some(wanted));
+    let best = named.iter().max_by_key(|task| (is_wanted(task), task.created_at))?;
+    named.iter().all(|task| service_name(task) == service_name(best) || !runs(task)).then_some(best)
 }
 
 /// Whether a text may stand for an id that it begins.

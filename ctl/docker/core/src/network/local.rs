@@ -1,11 +1,19 @@
 //! A node's local networks in the Docker Engine API's format.
 
-use super::{InspectedNetwork, Surroundings, users::local_container};
+use super::{InspectedNetwork, Surroundings, VNI_OPTION, scope, users::local_container};
 use ipnet::IpNet;
 use proto::wire::{AttachedContainer, LocalNetwork, LocalNetworkMember, Network, NetworkAddress};
 use std::net::IpAddr;
 
 impl InspectedNetwork {
+    /// Describes a cluster network from what one of its nodes knows, with that node's running containers.
+    pub fn joined(network: LocalNetwork) -> Self {
+        let scope = network.spec.as_ref().map_or("swarm", scope);
+        let mut inspected = Self { scope, ..Self::local(network) };
+        inspected.options.remove(VNI_OPTION);
+        inspected
+    }
+
     /// Describes a local network with its running containers.
     pub fn local(network: LocalNetwork) -> Self {
         let mut inspected = Self::new(as_network(&network), &Surroundings::default(), false);

@@ -121,7 +121,9 @@ pub struct Surroundings {
     pub own_node: String,
 }
 
-/// How a network is made.
+const VNI_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
+
+/// Returns the name of a network's driver.
 pub fn driver(spec: &NetworkSpec) -> &str {
     if spec.driver.is_empty() { "overlay" } else { &spec.driver }
 }
@@ -152,7 +154,7 @@ impl InspectedNetwork {
         let mut options: BTreeMap<String, String> = spec.options.clone().into_iter().collect();
         if driver(&spec) == "overlay" {
             let vni = network.vni.to_string();
-            options.insert("com.docker.network.driver.overlay.vxlanid_list".to_owned(), vni);
+            options.insert(VNI_OPTION.to_owned(), vni);
         }
         options.extend(spec.mtu.map(|mtu| ("com.docker.network.driver.mtu".to_owned(), mtu.to_string())));
         options.extend(spec.encrypted.then(|| ("encrypted".to_owned(), String::new())));

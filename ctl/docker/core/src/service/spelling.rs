@@ -55,8 +55,9 @@ pub fn spell_constraints<'a>(spec: &mut wire::ServiceSpec, typed: impl IntoItera
 
 /// Converts a stored spec, with those of its spellings that are still valid.
 pub(super) fn apply(mut stored: wire::ServiceSpec) -> Spec {
-    let spellings: Map<String, Value> =
+    let mut spellings: Map<String, Value> =
         serde_json::from_str(&take(&mut stored.client_data)).unwrap_or_default();
+    spellings.remove(super::as_sent::KEY);
     let spec = Spec::from(stored);
     if spellings.is_empty() { spec } else { respell(&spec, spellings).unwrap_or(spec) }
 }
