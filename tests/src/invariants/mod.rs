@@ -16,6 +16,7 @@ pub mod converged;
 mod drained_nodes_empty_out;
 mod drains_end_in_time;
 mod each_time_has_one_run;
+mod followers_stay_with_their_owners;
 mod generic_resources_are_owned_once;
 pub mod idle_services_follow_their_clients;
 mod images_are_replicated;
@@ -192,6 +193,7 @@ impl Promises {
         }
         generic_resources_are_owned_once::check_containers(&self.containers, task, node)?;
         volumes_have_one_writer::check(&self.containers, task, node)?;
+        followers_stay_with_their_owners::check_start(&self.containers, task, node)?;
         self.disks.start(task, node)?;
         self.copies.start(task, node, state)?;
         self.containers.start(task, node);

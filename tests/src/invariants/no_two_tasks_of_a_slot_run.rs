@@ -46,7 +46,12 @@ fn may_overlap(state: &State, task: &Task, other: &Task) -> bool {
         orders.contains(&RolloutOrder::StartFirst) || spec.idle().is_some()
     };
     let present = state.service(task.service).is_some_and(|service| starts_first(&service.spec));
-    present || starts_first(&task.spec) || starts_first(&other.spec) || newer.moved.is_some()
+    // Each follower is in the namespaces of its own owner.
+    task.owner != other.owner
+        || present
+        || starts_first(&task.spec)
+        || starts_first(&other.spec)
+        || newer.moved.is_some()
 }
 
 fn is_before(one: &Task, other: &Task) -> bool {

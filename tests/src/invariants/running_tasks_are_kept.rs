@@ -29,7 +29,10 @@ fn is_wanted(state: &State, task: &Task) -> bool {
     else {
         return false;
     };
-    task.task_version == service.task_version
+    let has_owner =
+        task.owner.is_none_or(|id| state.task(id).is_some_and(|it| it.is_runnable() && holds_node(it)));
+    has_owner
+        && task.task_version == service.task_version
         && service.job.as_ref().is_none_or(|run| run.end.is_none())
         && node.spec.availability != Availability::Drain
         && placement::may_keep(node, &task.spec.task)

@@ -54,6 +54,8 @@ fn check_service(state: &State, service: &Service) -> Kept {
         service.restarts.iter().filter(|(_, history)| history.given_up.is_some()).map(|(slot, _)| *slot);
     let filled: BTreeSet<SlotKey> = slots.keys().copied().chain(given_up).collect();
     match service.spec.mode {
+        // `followers_stay_with_their_owners` checks their slots.
+        _ if service.spec.task.follows.is_some() => Ok(()),
         ServiceMode::Replicated { .. } => match service.replicas() {
             Some(replicas) if filled.len() != replicas as usize => {
                 broken(format!("{} slots are filled, and {replicas} are wanted", filled.len()))

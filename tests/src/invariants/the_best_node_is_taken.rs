@@ -39,7 +39,15 @@ fn may_end_a_reservation(state: &State, task: &Task) -> bool {
 pub(super) fn check(state: &State, task: &Task, node: &Node, liveness: &Liveness) -> Kept {
     let has_failed = |it: &Task| matches!(it.status.state, TaskState::Failed | TaskState::Rejected);
     let is_free = matches!(task.slot, SlotKey::Replica(_)) && task.moved.is_none() && !has_data(&task.spec);
-    if !is_free || task.preflight || state.tasks_of(task.service).any(|it| has_failed(it)) {
+    // The scheduler counts an owner's followers before they exist.
+    let is_owner =
+        state.services().any(|it| state.owner_of(&it.spec).is_some_and(|owner| owner.id == task.service));
+    if !is_free
+        || task.preflight
+        || is_owner
+        || task.owner.is_some()
+        || state.tasks_of(task.service).any(|it| has_failed(it))
+    {
         return Ok(());
     }
     if may_end_a_reservation(state, task) {

@@ -4,6 +4,7 @@ mod backups;
 mod cron;
 mod data;
 mod drains;
+mod followers;
 mod histories;
 mod idle;
 mod placement;

@@ -196,3 +196,7 @@ fn move_owner(
     decision.propose(serving.into_iter().chain(unchanged(owner)).chain([as_seen(follower)]), changes);
     true
 }
+
+#[cfg(test)]
+#[path = "followers_tests.rs"]
+mod tests;

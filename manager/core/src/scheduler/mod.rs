@@ -44,6 +44,8 @@ mod pressure;
 mod priority;
 mod returning;
 mod rules;
+#[cfg(test)]
+mod shared_devices_tests;
 mod spread;
 #[cfg(test)]
 mod tests;
