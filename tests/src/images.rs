@@ -150,6 +150,11 @@ pub fn python() -> Result<PathBuf> {
     made_once("example/make-python", "python", |make| make)
 }
 
+/// Returns the archive of `example-vpn:1`, which `make-vpn` creates once.
+pub fn vpn() -> Result<PathBuf> {
+    made_once("example/make-vpn", "vpn", |make| make)
+}
+
 /// Returns the archive of `example-wordpress-NAME:1`, which `deploy/wordpress/make-image` creates once.
 pub fn wordpress(name: &str) -> Result<PathBuf> {
     made_once("wordpress/make-image", &format!("wordpress-{name}"), |make| make.arg(name))

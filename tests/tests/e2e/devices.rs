@@ -1,5 +1,6 @@
-//! Devices that their vendors describe for containers: one task's at a time, with all that it takes to use them.
+//! CDI devices, held exclusively or shared.
 
+use crate::sidecars::deploy;
 use anyhow::{Result, ensure};
 use std::{fs, path::Path};
 use tests::cluster::{SOON, TestCluster};
@@ -78,5 +79,20 @@ fn a_task_has_its_own_devices_as_they_are_described_and_nobody_else_has_them() -
     cluster.shoal(&["service", "rm", "cards"])?;
     tell("by-name", &["c card-b card-c from the vendor"])?;
     ensure!(fs::read_to_string(dir.path().join("poststop"))? == "run\n");
+
+    // Compose's requests share the devices that nobody holds exclusively.
+    cluster.shoal(&["service", "rm", "by-name"])?;
+    let file = |replicas: u32, devices: &str| {
+        format!(
+            "services: {{ml: {{image: 'test:1', command: [sh, -c, 'echo $$CARD; exec sleep 1000000'], stop_signal: SIGKILL, \
+             deploy: {{replicas: {replicas}, resources: {{reservations: {{devices: [{{{devices}, capabilities: [card]}}]}}}}}}}}}}"
+        )
+    };
+    deploy(&cluster, "spread", &file(3, "driver: example.com/card, count: 1"))?;
+    tell("spread_ml", &["a", "b", "c"])?;
+    deploy(&cluster, "named", &file(1, "driver: cdi, device_ids: [example.com/card=b]"))?;
+    tell("named_ml", &["b"])?;
+    create("exclusive", "--generic-resource example.com/card=1")?;
+    waits("exclusive", "short of example.com/card")?;
     cluster.finish()
 }

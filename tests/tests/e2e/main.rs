@@ -2,6 +2,7 @@
 
 mod access;
 mod affinity;
+mod agents;
 mod alert_rules;
 mod attached;
 mod autolock;
@@ -49,6 +50,7 @@ mod faults;
 mod forwarding;
 mod health;
 mod histories;
+mod hooks;
 mod https_guide;
 mod idle;
 mod image_distribution;
@@ -95,6 +97,7 @@ mod secrets;
 mod servers;
 mod service;
 mod shop;
+mod sidecars;
 mod soak;
 mod stack_builds;
 mod stack_secrets;
