@@ -22,7 +22,8 @@ impl TestCluster {
     /// of clients.
     pub fn check_reach(&self, via: &str, service: &str, port: Option<u16>, clients: &str) -> Result<()> {
         let running = self.running_via(via, service)?;
-        let tasks: BTreeSet<String> = running.into_iter().map(|(_, _, id)| id[1..13].to_owned()).collect();
+        // The part of the default host name that 0.3 and later versions share.
+        let tasks: BTreeSet<String> = running.into_iter().map(|(_, _, id)| id[1..12].to_owned()).collect();
         let mut places = Vec::new();
         for (port, node) in
             port.into_iter().flat_map(|port| self.names().into_iter().map(move |node| (port, node)))

@@ -175,7 +175,10 @@ fn the_life_of_a_service_is_told_with_what_changed() -> Result<()> {
         ensure!(told == "service create \nservice update 2\nservice remove \n", "{told}");
         let containers =
             ask(&["--filter", "type=container", "--filter", "image=test", "--format", "{{.Action}}"])?;
-        ensure!(containers == "start\nstart\ndie\ndie\n", "{containers}");
+        ensure!(
+            containers.trim_end_matches("destroy\n") == "create\nstart\nkill\ndie\nstop\n",
+            "only its own task: {containers}"
+        );
     }
     cluster.finish()
 }

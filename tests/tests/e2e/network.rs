@@ -44,7 +44,7 @@ fn a_service_is_reached_by_its_name_on_every_node_and_balanced_over_its_tasks() 
     ensure!(tasks.len() == 6 && tasks.iter().all(|task| !vip.contains(task)), "{tasks:?}");
 
     let expected: BTreeSet<String> =
-        cluster.containers("web")?.into_iter().map(|container| container.task[1..13].to_owned()).collect();
+        cluster.containers("web")?.into_iter().map(|container| container.task[..12].to_owned()).collect();
     for url in ["http://web:8080/".to_owned(), format!("http://[{}]:8080/", vip[1])] {
         let mut answered = BTreeSet::new();
         for _ in 0..24 {
@@ -66,7 +66,7 @@ fn a_virtual_address_follows_the_tasks_and_goes_with_the_service() -> Result<()>
     let vip = from.resolve("web")?;
 
     cluster.shoal(&["service", "scale", "web=1"])?;
-    let left = cluster.container("web")?.task[1..13].to_owned();
+    let left = cluster.container("web")?.task[..12].to_owned();
     cluster.wait_until("only the task that is left answers", SOON, || {
         let answers: Result<Vec<String>> = (0..6).map(|_| from.http("http://web:8080/")).collect();
         Ok(answers?.iter().all(|answer| answer.ends_with(&left)))

@@ -47,7 +47,7 @@ fn containers(cluster: &TestCluster) -> Result<BTreeMap<String, Container>> {
 
 /// How a task names itself.
 fn name(container: &Container) -> &str {
-    &container.task[1..13]
+    &container.task[..12]
 }
 
 /// Every way to a port: from outside through another node, from a node through itself, and by the virtual addresses.

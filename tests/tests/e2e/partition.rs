@@ -114,7 +114,7 @@ fn converge(cluster: &TestCluster, via: &str, node: &str) -> Result<()> {
 fn cut_off(cluster: &TestCluster, via: &str, node: &str) -> Result<()> {
     let old_vip = serve_elsewhere(cluster, via, node)?;
     let own_web = on_node(cluster, via, "web", node)?;
-    let own: BTreeSet<String> = [own_web.task[1..13].to_owned()].into();
+    let own: BTreeSet<String> = [own_web.task[..12].to_owned()].into();
     let client = on_node(cluster, via, "client", node)?;
     let addresses = [cluster.node(node).addr().into(), cluster.node(node).addr_v6().into()];
     let published = addresses.map(|address| SocketAddr::new(address, WEB));

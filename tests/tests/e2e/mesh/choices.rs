@@ -74,7 +74,7 @@ fn a_node_sends_to_its_own_tasks_first_if_asked() -> Result<()> {
         for (node, answers) in cluster.names().iter().zip(by_all(&cluster)?) {
             let (_, _, own) = tasks.iter().find(|(_, on, _)| on == node).context("it has a task")?;
             let answer = answers.first().context("it answers")?;
-            if answers.len() != 1 || !answer.contains(&own[1..13]) {
+            if answers.len() != 1 || !answer.contains(&own[..12]) {
                 return Ok(false);
             }
         }
