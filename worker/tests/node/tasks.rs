@@ -277,7 +277,7 @@ async fn a_container_knows_its_name_and_a_second_task_can_run_beside_it() {
         assert_eq!(node.end_of(task).await.state, TaskState::Complete);
     }
     node.manager.demand_logs("names", tasks[0].id, true).await;
-    let name = tasks[0].id.short(12);
+    let name = &tasks[0].id.to_string()[..12];
     until("its name", || node.manager.log_text().ends_with(&format!("\t{name}\n"))).await;
     assert!(node.manager.log_text().starts_with(&format!("{name}\n127.0.0.1\tlocalhost\n")));
 }
