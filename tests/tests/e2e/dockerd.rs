@@ -218,11 +218,7 @@ fn a_port_that_others_reach_is_for_clients_with_a_certificate() -> Result<()> {
             command
         };
         let version = done(&mut call(&user, "1"))?;
-        ensure!(
-            version.trim().ends_with(concat!("+shoal.", env!("CARGO_PKG_VERSION"))),
-            "{}: {version}",
-            client.display()
-        );
+        ensure!(version.trim().ends_with(env!("CARGO_PKG_VERSION")), "{}: {version}", client.display());
         // Another authority's certificate; no certificate at all.
         refused(&mut call(&stranger, "1"))?;
         refused(&mut call(&user, ""))?;

@@ -80,8 +80,8 @@ fn compose_runs_the_same_hooks_in_the_same_order() -> Result<()> {
     fs::write(directory.path().join("failing.yaml"), FAILING)?;
     let script = r#"
         "$1/docker" load -q -i image.tar >&2
-        "$1/docker-compose" -p hooked up -d >&2
-        "$1/docker-compose" -p hooked down >&2
+        "$1/docker-compose" -p hooked -f compose.yaml up -d >&2
+        "$1/docker-compose" -p hooked -f compose.yaml down >&2
         "$1/docker-compose" -p failing -f failing.yaml up -d >&2 || echo failed
         "$1/docker-compose" -p failing -f failing.yaml down >&2
     "#;
