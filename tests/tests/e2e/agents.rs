@@ -40,10 +40,10 @@ services:
   db:
     image: test:1
     container_name: photos-db
-    command: [sh, -c, "echo rows >/data/file; echo hello from db; exec sleep 1000000"]
+    command: [sh, -c, "echo rows | tee /tmp/file >/data/file; echo hello from db; exec sleep 1000000"]
     stop_signal: SIGTERM
     stop_grace_period: 100ms
-    volumes: ["data:/data"]
+    volumes: ["data:/data", /tmp]
     deploy: {placement: {constraints: [node.role==worker]}}
 volumes: {data: {}}
 "#;
@@ -75,8 +75,16 @@ fn an_agent_on_a_worker_finds_itself_and_collects_a_later_task() -> Result<()> {
     cluster.load_on(&["w1"], &cluster.busybox()?)?;
     let copy = ["run", "--rm", "--pull=never", "--volumes-from", &task, "test:1", "cat", "/data/file"];
     ensure!(cluster.shoal_on("w1", &copy)? == "rows\n");
+    let reader =
+        ["create", "--name=reader", "--pull=never", "--volumes-from", &task, "test:1", "cat", "/tmp/file"];
+    cluster.shoal_on("w1", &reader)?;
     cluster.shoal(&["stack", "rm", "late"])?;
     cluster.wait_until("the agent sees the removal", SOON, || Ok(logs("w1")?.contains("event destroy")))?;
+    ensure!(
+        cluster.shoal_on("w1", &["start", "--attach", "reader"])? == "rows\n",
+        "the anonymous volume is kept"
+    );
+    cluster.shoal_on("w1", &["rm", "reader"])?;
     let seen = logs("w1")?;
     let events = seen.lines().filter_map(|line| line.strip_prefix("event "));
     let mut events = Vec::from_iter(events.filter(|action| !action.starts_with("exec")));

@@ -98,8 +98,11 @@ async fn provision_filled(
         is_read_only: container.read_only,
         is_complete_diff: true,
     };
-    let (node, id) = (node.clone(), task.id);
+    let (node, volumes, id) = (node.clone(), node.volumes.clone(), task.id);
     blocking(move || node.runtime.provision(id, &layout)).await?;
+    // Last, because the cleanup after a crash finds a container by the runtime's directory.
+    let requested = container.mounts.clone();
+    blocking(move || volumes.hold(id, &requested)).await.map_err(ResolveError::from)?;
     Ok(warnings)
 }
 
@@ -116,18 +119,17 @@ pub(crate) fn mounts_of(
     mounts::name_anonymous(id, all, &options.volume_driver)
 }
 
-/// Returns the mounts that give a standalone container the data of a service's task, and their warnings. Blocking.
+/// Returns the mounts that give a standalone container the data of a service's task. Blocking.
 pub(crate) fn mounts_of_task(
     node: &Node,
     task: &Task,
     image_volumes: BTreeSet<String>,
-) -> Result<(Vec<Mount>, Vec<String>), Problems> {
+) -> Result<Vec<Mount>, Problems> {
     // A task with an invalid template or image volume has no container.
     let expanded = templates::fill(task, &node.description).ok().flatten();
     let requested = &expanded.as_ref().unwrap_or(&*task.spec).task.container.mounts;
     let image = ImageConfig { volumes: image_volumes, ..ImageConfig::default() };
     let mut all = mounts::with_declared(requested, &image).unwrap_or_else(|_| requested.clone());
-    let mut warnings = Vec::new();
     for (index, mount) in all.iter_mut().enumerate() {
         let subject = format!("`{}` of {}", mount.target, task.name());
         let rejected =
@@ -136,12 +138,7 @@ pub(crate) fn mounts_of_task(
             MountKind::Volume { name: None, options } if options.is_elsewhere() => {
                 return Err(rejected("it is an anonymous volume with a driver or device; give it a name"));
             }
-            MountKind::Volume { name: None, .. } => {
-                warnings.push(format!(
-                    "{subject} is an anonymous volume, and is deleted with that task even while in use"
-                ));
-                node.volumes.data_path(task.id, index, None)
-            }
+            MountKind::Volume { name: None, .. } => node.volumes.data_path(task.id, index, None),
             MountKind::Bind { source, .. } => match node.volumes.moved_path(source) {
                 // The host would resolve symlinks that a container controls.
                 Some(moved) if moved.subpath.is_some() => {
@@ -157,5 +154,5 @@ pub(crate) fn mounts_of_task(
         mount.kind =
             MountKind::Bind { source: path.to_string_lossy().into_owned(), options: Default::default() };
     }
-    Ok((all, warnings))
+    Ok(all)
 }

@@ -59,7 +59,7 @@ impl StandaloneContainers {
         self.check_name(&spec.name)?;
         move_links(&mut references.links, &mut joins);
         self.resolve_references(&references, &mut options).await?;
-        self.copy_mounts(&references.volumes_from, &mut spec.task.container.mounts, &mut warnings).await?;
+        self.copy_mounts(&references.volumes_from, &mut spec.task.container.mounts).await?;
         let endpoints = self.resolve_endpoints(&spec, &options, joins)?;
         let container = spec.task.container.clone();
         let is_empty =
@@ -153,7 +153,6 @@ impl StandaloneContainers {
         &self,
         sources: &[VolumesFrom],
         mounts: &mut Vec<Mount>,
-        warnings: &mut Vec<String>,
     ) -> Result<(), StandaloneError> {
         let node = &self.0.node;
         for source in sources.iter().rev() {
@@ -170,9 +169,7 @@ impl StandaloneContainers {
                 ),
                 false => {
                     let node = node.clone();
-                    let (copied, more) = blocking(move || mounts_of_task(&node, &task, volumes)).await?;
-                    warnings.extend(more);
-                    copied
+                    blocking(move || mounts_of_task(&node, &task, volumes)).await?
                 }
             };
             for mut mount in copied {

@@ -13,7 +13,7 @@
 //! <data>/volumes/<name>/.removed       present from its removal until a service task mounts the name again
 //! <data>/volumes/<name>/.standalone    present until a service task mounts the volume
 //! <data>/volumes/<name>/.unwritten     the fingerprint of a kept anonymous volume with only its image's files
-//! <data>/task-volumes/<task>/<n>/_data an anonymous volume of a service task, removed with the task
+//! <data>/task-volumes/<task>/<n>/_data an anonymous volume of a service task, removed with the task and its `holds`
 //! ```
 //!
 //! [`copies`] lists the files of snapshots, restores and moves, [`host_directories`] those of host paths, and [`replicated`]
@@ -28,6 +28,7 @@ mod device;
 mod directory_mark;
 mod events;
 mod filling;
+mod holds;
 mod host_directories;
 mod image_root;
 mod import_mark;
@@ -149,6 +150,8 @@ pub(crate) enum VolumeError {
     Plugin(#[from] PluginError),
     #[error(transparent)]
     Keep(#[from] KeepError),
+    #[error("cannot share the anonymous volumes of task {owner}; check that the task still exists")]
+    Hold { owner: TaskId, source: io::Error },
     #[error("cannot remove the task's anonymous volumes in `{path}`")]
     Remove {
         path: PathBuf,
@@ -182,6 +185,7 @@ pub(crate) struct Volume {
 pub(crate) struct Volumes {
     named: PathBuf,
     of_tasks: PathBuf,
+    holds: PathBuf,
     plugins: VolumePlugins,
     events: Option<OwnEvents>,
     unwritten: unwritten::Watch,
@@ -200,6 +204,7 @@ impl Volumes {
         Self {
             named: data_dir.join("volumes"),
             of_tasks: data_dir.join("task-volumes"),
+            holds: data_dir.join("task-volume-holds"),
             plugins: VolumePlugins::new(data_dir),
             events: None,
             unwritten: unwritten::Watch::default(),
@@ -318,12 +323,6 @@ impl Volumes {
         let options = VolumeOptions { is_local: true, ..options.clone() };
         let name = format!("{task}/{number}");
         Ok(make((&folder, &name), origin, &options, &self.plugins, Consumer::ServiceTask)?.0)
-    }
-
-    /// Removes the volumes of a task's own. Waits for the disk.
-    pub(crate) fn remove_of_task(&self, task: TaskId) -> Result<(), VolumeError> {
-        let path = self.anonymous_dir(task);
-        remove_tree(&path).map_err(|source| VolumeError::Remove { path, source })
     }
 }
 

@@ -107,6 +107,29 @@ fn a_tasks_own_volumes_end_with_it() {
 }
 
 #[test]
+fn a_tasks_volume_is_removed_with_the_last_container_that_mounts_it() {
+    use proto::model::{Mount, MountKind};
+    let [task, first, second] = [5, 6, 7].map(TaskId::from_bits);
+    for order in [[task, first, second], [first, task, second], [first, second, task]] {
+        let fixture = Fixture::new();
+        let layers = fixture.layers();
+        let origin = Origin { layers: &layers, target: "/srv/data" };
+        let data = fixture.volumes.of_task(task, 0, origin, &VolumeOptions::default()).unwrap().data;
+        let kind = MountKind::Bind { source: data.display().to_string(), options: Default::default() };
+        let mounts = [Mount { kind, target: "/data".into(), read_only: false }];
+        fixture.volumes.hold(first, &mounts).unwrap();
+        fixture.volumes.hold(second, &mounts).unwrap();
+        let exists = order.map(|removed| {
+            fixture.volumes.remove_of_task(removed).unwrap();
+            fixture.volumes.remove_of_task(removed).unwrap();
+            data.join("new").exists()
+        });
+        assert_eq!(exists, [true, true, false]);
+        assert!(matches!(fixture.volumes.hold(first, &mounts), Err(VolumeError::Hold { .. })));
+    }
+}
+
+#[test]
 fn anonymous_volumes_of_an_older_version_become_named_volumes_with_their_data() {
     let fixture = Fixture::new();
     let layers = fixture.layers();
