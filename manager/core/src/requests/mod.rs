@@ -38,6 +38,7 @@ mod stack_anonymous_volumes;
 mod stack_kept;
 mod stack_kernel_options;
 mod stack_payloads;
+mod stack_removal;
 mod stack_sent_paths;
 pub mod tool_warnings;
 pub mod ttl;

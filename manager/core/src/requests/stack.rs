@@ -1,10 +1,13 @@
-//! Making and removing stacks: everything of one in one change, or nothing.
+//! Creates or updates all objects of a stack in one transaction.
 
+pub use super::stack_removal::{Removed, remove};
 use super::{
     autoscale, followers, network, node_support,
     route::Claims,
     service::{self, ServiceError},
-    stack_anonymous_volumes, stack_kept, stack_kernel_options, stack_payloads, stack_sent_paths,
+    stack_anonymous_volumes, stack_kept, stack_kernel_options, stack_payloads,
+    stack_removal::check_leaving,
+    stack_sent_paths,
 };
 use crate::{
     queries::{conditions, dependencies::is_step, slots::with_failed_slots_reset},
@@ -261,90 +264,6 @@ pub(crate) fn apply_selected(
     }
     let Work { scratch, transaction, changes, problems, .. } = work;
     problems.finish(Applied { transaction, changes, stack: id, state: scratch })
-}
-
-/// What the removal of a stack removes.
-#[derive(Debug, Clone)]
-pub struct Removed {
-    /// The change of the state.
-    pub transaction: Transaction,
-    /// The services' names.
-    pub services: Vec<Name>,
-    /// The networks' names.
-    pub networks: Vec<Name>,
-    /// The secrets' and configs' names.
-    pub payloads: Vec<(PayloadKind, PayloadName)>,
-}
-
-/// Removes a stack: its services at once, what they use and the stack itself as soon as nothing needs it any more. What
-/// something outside of the stack uses is in the way.
-pub fn remove(state: &State, stack: &Stack, now: Timestamp) -> Result<Removed, Problems> {
-    let mut problems = Problems::default();
-    let mut transaction = Transaction::default();
-    let mut removed = Removed {
-        transaction: Transaction::default(),
-        services: Vec::new(),
-        networks: Vec::new(),
-        payloads: Vec::new(),
-    };
-    for service in stacks::services_of(state, stack) {
-        if !service.removing {
-            let removal = service::remove(service, now);
-            transaction.expect.extend(removal.expect);
-            transaction.changes.extend(removal.changes);
-        }
-        removed.services.push(service.spec.name.clone());
-    }
-    let mut leaving = BTreeSet::new();
-    for id in stacks::networks_of(state, stack) {
-        check_leaving(state, stack.spec.name.as_str(), id, &mut problems);
-        removed.networks.extend(state.network(id).map(|network| network.spec.name.clone()));
-        leaving.insert(id);
-    }
-    let mut leaving_payloads = BTreeSet::new();
-    for payload in stacks::payloads_of(state, stack) {
-        stack_payloads::check_leaving(state, &stack.spec.name, payload, &mut problems);
-        removed.payloads.push((payload.spec.kind, payload.spec.name.clone()));
-        leaving_payloads.insert(payload.id);
-    }
-    transaction.expect.push(Expect { object: ObjectId::Stack(stack.id), version: stack.version });
-    let stack = Stack {
-        removing: true,
-        leaving,
-        leaving_payloads,
-        waiting: BTreeSet::new(),
-        updated_at: now,
-        ..stack.clone()
-    };
-    transaction.changes.push(Change::PutStack(Box::new(stack)));
-    problems.finish(Removed { transaction, ..removed })
-}
-
-/// Notes who is in a network that is to go, and does not go with it.
-fn check_leaving(state: &State, stack: &str, id: NetworkId, problems: &mut Problems) {
-    let Some(network) = state.network(id) else { return };
-    note_others(stack, state.services_in(id), ErrorObject::new("network", &network.spec.name), problems);
-}
-
-/// Notes which users of something that is to go are not of the stack.
-pub(super) fn note_others<'a>(
-    stack: &str,
-    users: impl Iterator<Item = &'a Arc<Service>>,
-    subject: ErrorObject,
-    problems: &mut Problems,
-) {
-    // One that is being removed is in nobody's way for long.
-    let is_other =
-        |service: &&Arc<Service>| !service.removing && stack_of(&service.spec.labels) != Some(stack);
-    let others = users.filter(is_other);
-    let others: Vec<String> = others.map(|service| format!("service `{}`", service.spec.name)).collect();
-    if !others.is_empty() {
-        let message = format!(
-            "it is in use by {}, outside of the stack: update or remove them first",
-            others.join(", ")
-        );
-        problems.add(&subject, message);
-    }
 }
 
 /// The parts so far, and the state that they lead to.

@@ -2,7 +2,8 @@
 
 use super::{
     payload::{self, Edit, follow, with_editions},
-    stack::{Action, NewIds, StackObject, Work, note_others},
+    stack::{Action, NewIds, StackObject, Work},
+    stack_removal::note_others,
 };
 use crate::{
     stacks,
