@@ -10,6 +10,8 @@ pub(super) struct Hooks {
     has_run_pre_stop: bool,
     /// The error of a `post_start` hook, which fails the task.
     pub failure: Option<String>,
+    /// The error of a `pre_stop` hook, which the stopped task reports.
+    pub pre_stop_error: Option<String>,
 }
 
 impl TaskMachine {
@@ -40,7 +42,8 @@ impl TaskMachine {
                     (Work::Started { pid }, true, error);
             }
             (HookPhase::PreStop, Work::PreStop) => {
-                (self.work, self.hooks.has_run_pre_stop) = (Work::Nothing, true)
+                (self.work, self.hooks.has_run_pre_stop, self.hooks.pre_stop_error) =
+                    (Work::Nothing, true, error);
             }
             _ => {}
         }

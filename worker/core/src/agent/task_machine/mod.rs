@@ -427,7 +427,7 @@ impl TaskMachine {
         self.advance(to, message, now);
         self.task.status.reason = not_listening.filter(|_| to == TaskState::Failed);
         self.task.status.exit = Some(exit);
-        self.task.status.error = error.map(Into::into);
+        self.task.status.error = error.or(self.hooks.pre_stop_error.take()).map(Into::into);
         if to != TaskState::Failed {
             // Of one that was stopped they explain nothing.
             self.task.status.last_lines.clear();

@@ -36,6 +36,9 @@ fn a_task_runs_after_post_start_and_stops_even_if_pre_stop_fails() {
         done(agent.handle(ended(HookPhase::PreStop, Some("exit code 1")), at(50))),
         [Action::Stop(id(1))]
     );
+    agent.handle(step(1, exited(0)), at(60));
+    let status = status(&agent, 1);
+    assert_eq!((status.state, status.error.as_deref()), (TaskState::Shutdown, Some("exit code 1")));
 }
 
 #[test]
