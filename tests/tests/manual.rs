@@ -117,6 +117,21 @@ fn the_readme_is_under_10_kb_and_links_to_the_index() -> Result<()> {
 }
 
 #[test]
+fn guides_are_under_10_kb() -> Result<()> {
+    let guides = ["docs/getting-started.md", "docs/guides", "docs/operations"];
+    let (root, mut large) = (root()?, Vec::new());
+    for path in pages()?.into_keys() {
+        if guides.iter().any(|guide| path.starts_with(root.join(guide)))
+            && fs::metadata(&path)?.len() >= 10_000
+        {
+            large.push(path);
+        }
+    }
+    ensure!(large.is_empty(), "move rules and limits to docs/reference from {large:#?}");
+    Ok(())
+}
+
+#[test]
 fn the_index_links_to_every_page() -> Result<()> {
     let (pages, index) = (pages()?, root()?.join("docs/README.md"));
     let exempt = [root()?.join("README.md"), index.clone()];
