@@ -88,7 +88,39 @@ fn a_follower_is_in_its_owners_namespaces_after_crashes_and_a_power_cut() -> Res
         Ok(cluster.shoal(&["service", "ls", "--format", "{{.Replicas}}"])? == "3/3\n3/3\n")
     })?;
     cluster.shoal(&["stack", "rm", "pod"])?;
+    move_and_restore_a_followers_volume(&cluster)?;
     cluster.finish()
+}
+
+const WITH_VOLUME: &str = r#"
+services:
+  owner: {image: "test:1", command: [sleep, "1000000"], stop_signal: SIGKILL}
+  db: {image: "test:1", command: [sleep, "1000000"], stop_signal: SIGKILL, network_mode: "service:owner", volumes: ["data:/data"]}
+volumes: {data: {}}
+"#;
+
+fn move_and_restore_a_followers_volume(cluster: &TestCluster) -> Result<()> {
+    deploy(cluster, "kept", WITH_VOLUME)?;
+    let node = || {
+        let running = ["service", "ps", "-f", "desired-state=running", "--format", "{{.Node}}", "kept_owner"];
+        cluster.shoal(&running).map(|node| node.trim().to_owned())
+    };
+    let await_note = |note: &str| {
+        cluster.wait_until(&format!("the follower reads {note:?}"), SOON, || {
+            Ok(cluster.shoal(&["exec", "kept_db", "cat", "/data/note"]).is_ok_and(|it| it.trim() == note))
+        })?;
+        await_pairs(cluster, ["kept_owner", "kept_db"], "net", 1)
+    };
+    cluster.shoal(&["exec", "kept_db", "sh", "-c", "echo first >/data/note"])?;
+    cluster.shoal(&["volume", "snapshot", "create", "kept_data"])?;
+    cluster.shoal(&["exec", "kept_db", "sh", "-c", "echo second >/data/note"])?;
+    let target = if node()? == "m1" { "w1" } else { "m1" };
+    cluster.shoal(&["volume", "move", "kept_data", target])?;
+    await_note("second")?;
+    ensure!(node()? == target);
+    cluster.shoal(&["volume", "restore", "kept_data"])?;
+    await_note("first")?;
+    cluster.shoal(&["stack", "rm", "--volumes", "--snapshots", "--force", "kept"]).map(drop)
 }
 
 const PHP: &str = r#"
