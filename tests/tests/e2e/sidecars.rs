@@ -205,8 +205,11 @@ services:
   vpn:
     <<: *tunnel
     depends_on: {peer: {condition: service_healthy}}
-    # The delay doubles with each crash.
-    deploy: {restart_policy: {delay: 2ms}}
+    deploy:
+      # The delay doubles with each crash.
+      restart_policy: {delay: 2ms}
+      # This node's daemon is restarted, and a new leader would await `peer` for ten of the test's slow heartbeats.
+      placement: {constraints: [node.role==worker]}
     command:
       - sh
       - -ec
