@@ -60,6 +60,9 @@ debug_without_tokens! {
     BuildReply { id }
     NamedBuildContext { name }
     EdgeCertificate { chain_pem }
+    EditStackRequest { stack, unset, prune, dry_run }
+    FollowStackRequest { stack, files, profiles, user }
+    GitSource { url, files, profiles, user, fetch_error, runs }
     InitResponse { node_id, advertise_addr }
     JoinRequest { hostname, addresses, feature_level }
     JoinTokensResponse { manager_addrs }
@@ -70,6 +73,7 @@ debug_without_tokens! {
     ResticRepository { path }
     RestoreOptions { advertise_addr, listen_addr, data_path_addr }
     RotateRootRequest { patience_ms, ca_cert_pem }
+    StackText { revision }
     SwarmJoinRequest { remote_addr, advertise_addr, listen_addr, data_path_addr }
     TunnelChunk {}
     UnlockKeyResponse {}

@@ -171,7 +171,10 @@ async fn releases(channel: &Channel, stacks: &[String]) -> Result<BTreeMap<Strin
 }
 
 async fn releases_of(channel: Channel, stack: String) -> Result<Vec<Release>, Status> {
-    match client!(ControlClient, channel).list_releases(ListReleasesRequest { stack }).await {
+    match client!(ControlClient, channel)
+        .list_releases(ListReleasesRequest { stack, with_specs: false })
+        .await
+    {
         Ok(listed) => Ok(listed.into_inner().releases),
         // The name is from a label, which need not identify a stack that the user may read.
         Err(error)

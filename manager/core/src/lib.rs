@@ -27,6 +27,7 @@
 //! | [`images`] | the cluster's own images, their replicas, and the sources of downloads |
 //! | [`builds`] | who may build, and on which node |
 //! | [`releases`] | the order of a deployment's updates, its outcome, and its rollback |
+//! | [`sources`] | a stack's repository, stored file and variables, and when a commit is deployed |
 //! | [`stacks`] | the start order within a stack, and what is removed with it |
 //! | [`payloads`] | which versions of secrets and configs are dropped |
 //! | [`networks`] | each node's view of its networks, and published ports |
@@ -83,6 +84,7 @@ pub mod requests;
 pub mod routes;
 pub mod scheduler;
 pub mod scope;
+pub mod sources;
 pub mod stacks;
 pub mod state;
 #[cfg(any(test, feature = "testing"))]

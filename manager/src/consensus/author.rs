@@ -89,7 +89,7 @@ impl Author {
     }
 
     /// Returns the audit record for these objects; `None` until the cluster exists.
-    pub(crate) fn deed(&self, state: &State, objects: Vec<String>) -> Option<Change> {
+    pub fn deed(&self, state: &State, objects: Vec<String>) -> Option<Change> {
         state.cluster()?;
         let Self { who, from, call, .. } = self;
         let (who, from, call) = (who.clone(), from.clone(), (*call).to_owned());

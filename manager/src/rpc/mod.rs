@@ -8,3 +8,5 @@ pub(crate) mod limits;
 pub(crate) mod revocation;
 pub(crate) mod status;
 pub mod unix_server;
+
+pub use status::{author_of, of_propose, of_source};

@@ -10,6 +10,7 @@ use manager_core::{
         container::ContainerError, grant::GrantError, network::NetworkError, node::NodeError,
         payload::PayloadError, person::PersonError, registry_login::SharedLoginError, service::ServiceError,
     },
+    sources::SourceError,
     state::{Refusal, invariants::route_error::RouteError},
 };
 use pki::{authority::AuthorityError, external::ExternalError, signer::SignError};
@@ -241,4 +242,31 @@ pub fn of_membership(error: MembershipError) -> Status {
 pub fn author_of<T>(request: &Request<T>) -> Result<Arc<Author>, Status> {
     let author = request.extensions().get::<Arc<Author>>().cloned();
     author.ok_or_else(|| Status::internal("the call has no caller identity"))
+}
+
+/// Returns the status for a rejected request about a stack's source.
+pub fn of_source(error: SourceError) -> Status {
+    let code = match error {
+        SourceError::OutOfScope(_) | SourceError::UserNeedsAdmin | SourceError::ChangeNeedsAdmin(..) => {
+            Code::PermissionDenied
+        }
+        SourceError::Url(_)
+        | SourceError::Variables(_)
+        | SourceError::Invalid(_)
+        | SourceError::UnfitUser(..)
+        | SourceError::TextTooLarge
+        | SourceError::NoServices(_) => Code::InvalidArgument,
+        SourceError::NoVariable(..) => Code::NotFound,
+        SourceError::Revoked => Code::Unauthenticated,
+        SourceError::Unsupported
+        | SourceError::TooMany
+        | SourceError::NotFollowing(_)
+        | SourceError::Following(_)
+        | SourceError::Removing(_)
+        | SourceError::Changed(_)
+        | SourceError::Unnamed(_)
+        | SourceError::Standby
+        | SourceError::FirstPrune(..) => Code::FailedPrecondition,
+    };
+    Status::new(code, error.to_string())
 }

@@ -82,6 +82,9 @@ pub const SCOPES_LEVEL: u32 = 14;
 
 /// First level with followers, lifecycle hooks, shared devices, and long names of services and networks.
 pub const FOLLOWERS_LEVEL: u32 = 14;
+
+/// The feature level at which stacks have sources: repositories, stored files and variables.
+pub const SOURCES_LEVEL: u32 = 14;
 pub use unreleased_levels::*;
 
 /// Levels of features that predate the first release, which has level 7.

@@ -32,6 +32,7 @@ pub mod follows;
 mod forward_auth;
 pub mod generation;
 pub mod generic_resource;
+pub mod git;
 pub mod hook;
 pub mod host_ip;
 pub mod host_path;
@@ -91,6 +92,7 @@ pub mod time;
 pub mod tmpfs_options;
 pub mod ulimit;
 pub mod user;
+pub mod variables;
 pub mod volume_backup;
 pub mod writers;
 

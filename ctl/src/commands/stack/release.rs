@@ -90,7 +90,7 @@ pub fn mark_unknown(error: CliError, stack: &str, release: Option<&Release>) -> 
 
 /// Lists the releases of a stack, the oldest first.
 pub async fn list(client: &Client, stack: &str) -> Result<Vec<Release>, Status> {
-    let request = ListReleasesRequest { stack: stack.to_owned() };
+    let request = ListReleasesRequest { stack: stack.to_owned(), with_specs: false };
     Ok(client.control().list_releases(request).await?.into_inner().releases)
 }
 

@@ -61,7 +61,7 @@ async fn attempt(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
 
 async fn roll_back_stack(api: &Api, action: &Action) -> Result<(), Status> {
     let stack = action.target.clone();
-    let listed = api.list_releases(ListReleasesRequest { stack: stack.clone() }).await?;
+    let listed = api.list_releases(ListReleasesRequest { stack: stack.clone(), with_specs: false }).await?;
     let newest = listed.releases.last().map_or(0, |release| release.number);
     if action.seen.is_some_and(|seen| seen != newest) {
         return Err(Status::failed_precondition(format!(

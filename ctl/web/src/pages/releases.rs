@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 
 /// Lists a stack's releases, the oldest first. A cluster below feature level 13 has none.
 pub async fn list(api: &Api, stack: &str) -> Result<Vec<Release>, Status> {
-    match api.list_releases(ListReleasesRequest { stack: stack.to_owned() }).await {
+    match api.list_releases(ListReleasesRequest { stack: stack.to_owned(), with_specs: false }).await {
         Err(error) if matches!(error.code(), Code::Unimplemented | Code::FailedPrecondition) => {
             Ok(Vec::new())
         }

@@ -53,10 +53,12 @@ pub fn is_expired(state: &State, proof: Proof) -> bool {
 }
 
 fn holder(state: &State, proof: Proof) -> Option<&User> {
-    let people = &state.cluster()?.people;
     match proof {
-        Proof::Certificate(id) => people.get(&id),
-        Proof::Token(digest) => people.values().find(|person| person.token == digest),
+        Proof::Certificate(id) => state.user(id),
+        Proof::Token(digest) => {
+            let user = state.cluster()?.people.values().find(|user| user.token == digest);
+            user.or_else(|| state.user_of_run(digest))
+        }
     }
 }
 

@@ -196,7 +196,7 @@ impl Driver<'_> {
                 }
             }
         }
-        let user = release.origin.user.as_ref().and_then(|(id, _)| state.cluster()?.people.get(id));
+        let user = release.origin.user.as_ref().and_then(|(id, _)| state.user(*id));
         if let Some(redaction) = user.and_then(|user| authz::Redaction::new(user, state, &[])) {
             failure.reason = redaction.apply(&failure.reason);
         }
@@ -207,7 +207,7 @@ impl Driver<'_> {
     /// Checks changes against the current permissions of the release's user.
     fn authorize(&self, applied: &Applied) -> Result<(), String> {
         let Some((id, name)) = &self.release.origin.user else { return Ok(()) };
-        let user = self.state.cluster().and_then(|cluster| cluster.people.get(id));
+        let user = self.state.user(*id);
         let user = user.ok_or_else(|| format!("user {name} no longer has access: deploy again"))?;
         authz::check(user, self.state, &applied.state, &applied.transaction.changes)
             .map_err(|denied| denied.to_string())

@@ -1,6 +1,6 @@
 //! Creates or updates all objects of a stack in one transaction.
 
-pub use super::stack_removal::{Removed, remove};
+pub use super::stack_removal::{Removed, remove, remove_source};
 use super::{
     autoscale, followers, network, node_support,
     route::Claims,

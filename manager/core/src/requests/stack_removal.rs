@@ -26,8 +26,8 @@ pub struct Removed {
     pub payloads: Vec<(PayloadKind, PayloadName)>,
 }
 
-/// Removes a stack's services at once, and its other objects when no task needs them. Fails if a service outside the stack uses
-/// one of them.
+/// Removes a stack's source and services at once, and its other objects when no task needs them. Fails if a service outside the
+/// stack uses one of them.
 pub fn remove(state: &State, stack: &Stack, now: Timestamp) -> Result<Removed, Problems> {
     let mut problems = Problems::default();
     let mut transaction = Transaction::default();
@@ -45,6 +45,7 @@ pub fn remove(state: &State, stack: &Stack, now: Timestamp) -> Result<Removed, P
         }
         removed.services.push(service.spec.name.clone());
     }
+    transaction.changes.extend(remove_source(state, &stack.spec.name));
     let mut leaving = BTreeSet::new();
     for id in stacks::networks_of(state, stack) {
         check_leaving(state, stack.spec.name.as_str(), id, &mut problems);
@@ -68,6 +69,11 @@ pub fn remove(state: &State, stack: &Stack, now: Timestamp) -> Result<Removed, P
     };
     transaction.changes.push(Change::PutStack(Box::new(stack)));
     problems.finish(Removed { transaction, ..removed })
+}
+
+/// Removes a stack's source with its variables and credentials, which a later stack of that name must not inherit.
+pub fn remove_source(state: &State, stack: &Name) -> Option<Change> {
+    Some(Change::SetSource { stack: stack.clone(), revision: state.source(stack)?.revision, source: None })
 }
 
 /// Reports the services outside the stack that use one of its networks.

@@ -8,6 +8,7 @@ use super::{
         catalog_change::CatalogChange,
         certificates::{AcmeAccount, CertificateId, HostCertificate, InternalCa},
         releases::{Progress, Release},
+        sources::Source,
         volumes::{ProjectPaths, VolumeChange},
     },
 };
@@ -410,6 +411,15 @@ pub enum Change {
         revision: u64,
         /// The changes, in order.
         changes: Vec<AlertChange>,
+    },
+    /// Replaces or removes a stack's source. Needs feature level 14.
+    SetSource {
+        /// The stack, which need not exist.
+        stack: Name,
+        /// The revision that the change was decided from, or 0 for no source. It is stale at any other.
+        revision: u64,
+        /// The new source.
+        source: Option<Box<Source>>,
     },
 }
 

@@ -66,6 +66,8 @@ impl Change {
             }
             // Access to alerts is by stack: see `alerts::silence`.
             Change::ChangeAlerts { .. } => return [None, None],
+            // Access to a source is by its stack's name: see `sources::open`.
+            Change::SetSource { .. } => return [None, None],
             // Access to the catalog is by repository: see `images::access`.
             Change::Audit(_) | Change::ChangeCatalog { .. } => return [None, None],
         };

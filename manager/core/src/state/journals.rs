@@ -31,7 +31,7 @@ struct Journal {
 
 /// The feature levels that have a golden journal, each with its number of `Change` variants.
 const JOURNALS: &[(u32, usize)] =
-    &[(6, 31), (7, 39), (8, 39), (9, 40), (10, 40), (11, 40), (12, 46), (13, 53), (14, 53)];
+    &[(6, 31), (7, 39), (8, 39), (9, 40), (10, 40), (11, 40), (12, 46), (13, 53), (14, 54)];
 
 /// Builds a journal that contains every `Change` variant.
 fn eventful() -> Journal {

@@ -11,6 +11,7 @@ use crate::{
             },
             releases::{Release, RouteCheck},
             replication::{ReplicationChange, ReplicationPolicy},
+            sources::{FetchFailure, Repository, Run, RunOutput, RunRequest, RunState, Source, Trigger},
             volumes::{Storage, VolumeChange, VolumeRecord},
         },
     },
@@ -18,7 +19,8 @@ use crate::{
     updater::new_service,
 };
 use proto::model::{
-    BackupMode, BackupTarget, DesiredState, Hook, Id, ServiceScope, ServiceSpec, SlotKey, StackPatterns,
+    BackupMode, BackupTarget, DesiredState, Hook, Id, Name, ServiceScope, ServiceSpec, SlotKey,
+    StackPatterns, Timestamp, TokenDigest, User, UserRole, git::GitCredentials, variables::Variables,
 };
 use replication_core::{
     group::{Conversion, Disposal, Group, Stage},
@@ -28,7 +30,8 @@ use replication_core::{
 const STORAGE: [(&str, Storage); 2] = [("bound", Storage::HostDirectory), ("/moved", Storage::Moved)];
 
 /// Adds a scope, a substitute, a task with the health grace, route checks, host directories, a policy that covers them, a set with
-/// a history of damage, replication groups, a follower with hooks and a shared device, and an operation with the fields of an undo, a clone and a stack.
+/// a history of damage, replication groups, a follower with hooks and a shared device, a stack's source, and an
+/// operation with the fields of an undo, a clone and a stack.
 pub(super) fn add(harness: &mut TestHarness) {
     let (id, at) = (Id::from_bits(14_000_000), harness.now);
     let spec = ServiceSpec { scope: scope(), ..service("substituted").build() };
@@ -49,6 +52,7 @@ pub(super) fn add(harness: &mut TestHarness) {
     add_release(harness);
     add_replication(harness);
     add_follower(harness);
+    harness.change(Change::SetSource { stack: name("followed"), revision: 0, source: Some(source().into()) });
 }
 
 fn scope() -> ServiceScope {
@@ -85,6 +89,62 @@ fn add_follower(harness: &mut TestHarness) {
         moved: None,
         owner: Some(Id::from_bits(14_000_001)),
     }));
+}
+
+fn name(text: &str) -> Name {
+    text.parse().unwrap()
+}
+
+fn source() -> Source {
+    let (at, token) = (Timestamp(14), TokenDigest([14; 32]));
+    let run = |(number, trigger, state)| Run {
+        number,
+        request: RunRequest { trigger, overwrites_project_files: true },
+        commit: "1a2b".into(),
+        subject: "Fix".into(),
+        started_at: at,
+        release: Some(2),
+        state,
+        output: RunOutput { offset: 3, text: "done\n".into() },
+    };
+    let runs = [
+        (1, Trigger::Follow, RunState::Succeeded(at)),
+        (2, Trigger::Commit, RunState::Failed(at)),
+        (3, Trigger::Variables, RunState::Canceled(at)),
+        (4, Trigger::Sync, RunState::Running(token)),
+    ];
+    let [password, ca_pem, ssh_key, known_hosts] = ["password", "ca", "key", "hosts"].map(String::from);
+    let repository = Repository {
+        url: "git@git.test:shop.git#main:deploy".parse().unwrap(),
+        credentials: GitCredentials { password, ca_pem, ssh_key, known_hosts },
+        deploy_key: "public".into(),
+        webhook: "hook".into(),
+        files: vec!["prod.yaml".into()],
+        profiles: vec!["jobs".into()],
+        user: Some(name("eve")),
+        may_prune: true,
+        request: Some(run(runs[0]).request),
+        fetch_failure: Some(FetchFailure { since: at, reason: "timeout".into() }),
+        runs: runs.map(run).into(),
+    };
+    let operator = User {
+        id: Id::from_bits(14_000_040),
+        name: name("git"),
+        level: UserRole::Operator,
+        stacks: [name("followed")].into(),
+        token,
+        created_at: at,
+        stack_prefixes: Default::default(),
+        expiry: None,
+    };
+    Source {
+        revision: 0,
+        variables: Variables::from_iter([("TAG", "1")]),
+        text: Some("services: {}".into()),
+        repository: Some(repository),
+        is_suspended: true,
+        operator: Some(operator),
+    }
 }
 
 fn add_storage(harness: &mut TestHarness) {
@@ -218,6 +278,7 @@ fn add_replication(harness: &mut TestHarness) {
 pub(super) fn assert_present(state: &State) {
     assert!(state.services().any(|service| service.spec.scope == scope()));
     assert!(state.tasks().any(|task| is_substitute(task)));
+    assert_eq!(Source { revision: 0, ..state.source(&name("followed")).unwrap().clone() }, source());
     let task = state.task(Id::from_bits(14_000_031)).unwrap();
     assert_eq!((&*task.spec, task.owner), (&follower(), Some(Id::from_bits(14_000_001))));
     assert!(state.task(Id::from_bits(14_000_002)).unwrap().health_grace);

@@ -51,6 +51,7 @@ mod secret_index;
 mod served;
 mod service_update;
 mod snapshot;
+mod sources;
 mod spec_diff;
 mod task_counts;
 mod task_key;
@@ -86,6 +87,7 @@ use records::{
     backups::VolumeBackups,
     catalog::Catalog,
     releases::History,
+    sources::Sources,
     volumes::{ProjectPaths, VolumeRecord},
 };
 use route_index::RouteIndex;
@@ -164,6 +166,7 @@ pub struct State {
     volumes: Map<(String, NodeId), Arc<VolumeRecord>>,
     backups: Arc<VolumeBackups>,
     alerts: Arc<Alerts>,
+    sources: Arc<Sources>,
     /// By stack name.
     project_paths: Map<Name, Arc<ProjectPaths>>,
     releases: Map<StackId, Arc<History>>,

@@ -10,6 +10,7 @@ use super::{
         catalog::Catalog,
         certificates::{AcmeAccount, HostCertificate, InternalCa},
         releases::History,
+        sources::Sources,
         volumes::{ProjectPaths, VolumeRecord},
     },
 };
@@ -67,6 +68,8 @@ struct Flat<T> {
     backups: Arc<VolumeBackups>,
     #[serde(default, skip_serializing_if = "Alerts::is_unused")]
     alerts: Arc<Alerts>,
+    #[serde(default, skip_serializing_if = "Sources::is_empty")]
+    sources: Arc<Sources>,
 }
 
 /// A task whose spec is named by its place in [`Flat::specs`].
@@ -173,6 +176,7 @@ impl State {
             releases: self.releases.iter().map(|(stack, history)| (*stack, history.clone())).collect(),
             backups: self.backups.clone(),
             alerts: self.alerts.clone(),
+            sources: self.sources.clone(),
             catalog: self.catalog.clone(),
             certificates: self.certificates().cloned().collect(),
             acme_account: self.acme_account().cloned(),
@@ -225,6 +229,7 @@ impl State {
         state.project_paths = image.project_paths.into_iter().collect();
         state.backups = image.backups;
         state.alerts = image.alerts;
+        state.sources = image.sources;
         state.catalog = image.catalog;
         state.certificates = Certificates::of(image.certificates, image.acme_account, image.internal_ca);
         state.touch_all();

@@ -74,9 +74,11 @@ impl RedactPasswords for wire::ListRoutesResponse {
 
 of_parts! {
     ApplyStackResponse { stack, changes, services }
+    ListReleasesResponse { releases }
     ListServicesResponse { services }
     ListStacksResponse { stacks }
     ListTasksResponse { tasks }
+    Release { spec }
     Service { spec, previous_spec }
     ServiceHistoryResponse { revisions }
     ServiceRevision { spec }
@@ -103,7 +105,6 @@ of_others! {
     ListNodesResponse
     ListPayloadsResponse
     ListRegistryLoginsResponse
-    ListReleasesResponse
     Network
     Node
     Payload

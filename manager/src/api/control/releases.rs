@@ -2,7 +2,7 @@
 
 use super::{ControlService, stacks};
 use crate::{
-    clock::RandomIds,
+    clock::{Clock, RandomIds},
     consensus::store::ProposeError,
     rpc::status::{of_find, of_propose},
     volume_backups::of_backup,
@@ -11,6 +11,7 @@ use manager_core::{
     backups::BackupError,
     queries::find,
     releases::{self, RollbackError, Started},
+    sources,
     state::{
         State,
         records::releases::{Origin, Outcome, Release},
@@ -35,9 +36,11 @@ impl ControlService {
         request: Request<ListReleasesRequest>,
     ) -> Result<ListReleasesResponse, Status> {
         let state = self.state().await?;
-        let stack = find::stack(&state, &request.into_inner().stack).map_err(of_find)?;
+        let ListReleasesRequest { stack, with_specs } = request.into_inner();
+        let stack = find::stack(&state, &stack).map_err(of_find)?;
+        let describe = if with_specs { view_with_spec } else { view };
         Ok(ListReleasesResponse {
-            releases: state.releases(stack.id).iter().map(|it| view(&state, it)).collect(),
+            releases: state.releases(stack.id).iter().map(|it| describe(&state, it)).collect(),
         })
     }
 
@@ -60,11 +63,14 @@ impl ControlService {
             require_support(&state)?;
             let started =
                 releases::rollback(&state, stack, to, origin.clone(), &mut RandomIds, self.clock.now());
-            let Started { whole, transaction, release } = started.map_err(|error| match error {
+            let started = started.map_err(|error| match error {
                 RollbackError::Rejected(problems) => stacks::of_refusals(problems),
                 RollbackError::NotFound(..) => Status::not_found(error.to_string()),
                 _ => Status::failed_precondition(error.to_string()),
             })?;
+            let source = sources::rolled_back(&state, &stack.spec.name, &started, Clock::wall());
+            let Started { whole, mut transaction, release } = started;
+            transaction.changes.extend(source);
             self.check_route_secrets(&state, &transaction)?;
             if !transaction.changes.is_empty() {
                 match self.store.propose(transaction).await {
@@ -133,6 +139,17 @@ pub(super) fn require_support(state: &State) -> Result<(), Status> {
     }
 }
 
+fn view_with_spec(state: &State, release: &Release) -> wire::Release {
+    let payloads = release.spec.payloads.iter().zip(&release.payloads);
+    let versions =
+        payloads.filter_map(|(spec, stored)| Some((format!("{} {}", spec.kind, spec.name), (*stored)?.1)));
+    wire::Release {
+        spec: Some(release.spec.as_ref().into()),
+        payload_versions: versions.collect(),
+        ..view(state, release)
+    }
+}
+
 pub(super) fn view(state: &State, release: &Release) -> wire::Release {
     let service = |StackService { spec, .. }: &StackService| wire::ReleaseService {
         name: spec.name.to_string(),
@@ -165,5 +182,6 @@ pub(super) fn view(state: &State, release: &Release) -> wire::Release {
             task_id: failure.task.map(|task| task.to_string()).unwrap_or_default(),
             rolled_back_by: failure.rolled_back_by.unwrap_or(0),
         }),
+        ..Default::default()
     }
 }

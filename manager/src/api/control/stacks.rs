@@ -5,9 +5,10 @@ use super::{
     stack_payloads, validation,
 };
 use crate::{
+    caller::{CallerKind, caller_of},
     clock::{Clock, RandomIds},
     consensus::store::ProposeError,
-    rpc::status::{of_find, of_problems, of_propose, of_stack_denial},
+    rpc::status::{of_find, of_problems, of_propose, of_source, of_stack_denial},
     volume_backups::of_backup,
 };
 use manager_core::{
@@ -22,9 +23,9 @@ use manager_core::{
         tool_warnings::tool_warnings,
         ttl,
     },
-    stacks,
+    sources, stacks,
     state::{
-        ObjectId, Refusal, State,
+        ObjectId, Refusal, State, Transaction,
         records::{
             releases::{Options, Origin},
             volumes::ProjectPath,
@@ -54,6 +55,10 @@ impl ControlService {
         &self,
         request: Request<ApplyStackRequest>,
     ) -> Result<ApplyStackResponse, Status> {
+        let proof = match caller_of(&request)?.kind {
+            CallerKind::Person(proof) => Some(proof),
+            CallerKind::Local | CallerKind::Node { .. } | CallerKind::Stranger => None,
+        };
         let ApplyStackRequest {
             spec,
             prune,
@@ -68,6 +73,7 @@ impl ControlService {
             registry_logins,
             project_paths,
             release,
+            text,
         } = request.into_inner();
         let is_ordered = release.is_some();
         let wire::ReleaseOptions { message, commit, rollback_on_failure, cancel_running, snapshot } =
@@ -136,7 +142,16 @@ impl ControlService {
             let deployment =
                 Deployment { spec, contents, logins: logins.clone(), origin: origin.clone(), options };
             let started = deploy(&state, deployment, &ids, self.clock.now()).map_err(of_refusals)?;
+            let source = sources::deployed(&state, proof, &name, &started, text.as_ref(), Clock::wall())
+                .map_err(of_source)?;
             let Started { whole: applied, mut transaction, release } = started;
+            if source.is_some() && transaction.changes.is_empty() {
+                let objects = vec![format!("the source of stack {name}")];
+                transaction
+                    .changes
+                    .extend(self.store.author().and_then(|author| author.deed(&state, objects)));
+            }
+            transaction.changes.extend(source);
             if admission.is_none() && !backups.changes.is_empty() {
                 admission = Some(self.volume_backups.admit_policies(&applied.state, &backups).await?);
                 continue;
@@ -250,7 +265,18 @@ impl ControlService {
         let name = request.into_inner().stack;
         loop {
             let state = self.state().await?;
-            let found = find::stack(&state, &name).map_err(of_find)?;
+            let found = match find::stack(&state, &name) {
+                Ok(found) => found,
+                Err(error) => {
+                    let removal = self.source_removal(&state, &name).ok_or_else(|| of_find(error))?;
+                    match self.store.propose(removal).await {
+                        Err(ProposeError::Refused(refusal)) if came_first(&refusal) => continue,
+                        outcome => {
+                            return outcome.map(|_| RemoveStackResponse::default()).map_err(of_propose);
+                        }
+                    }
+                }
+            };
             let removed = stack::remove(&state, found, self.clock.now()).map_err(of_refusals)?;
             match self.store.propose(removed.transaction).await {
                 Ok(_) => {
@@ -272,6 +298,15 @@ impl ControlService {
                 Err(error) => return Err(of_propose(error)),
             }
         }
+    }
+
+    /// Returns the removal of a source whose stack was never deployed.
+    fn source_removal(&self, state: &State, stack: &str) -> Option<Transaction> {
+        let name = stack.parse().ok().filter(|name| sources::is_visible(self.person(), name))?;
+        let mut changes = vec![stack::remove_source(state, &name)?];
+        let objects = vec![format!("the source of stack {name}")];
+        changes.extend(self.store.author().and_then(|author| author.deed(state, objects)));
+        Some(Transaction::of(changes))
     }
 }
 

@@ -20,6 +20,7 @@ mod people;
 mod raft;
 mod replication;
 mod rule;
+mod stack_sources;
 mod trust;
 mod volume_backups;
 
@@ -51,6 +52,7 @@ const RULES: &[&[Rule]] = &[
     alerts::RULES,
     volume_backups::RULES,
     replication::RULES,
+    stack_sources::RULES,
 ];
 
 /// All rules.

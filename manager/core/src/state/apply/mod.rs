@@ -254,6 +254,10 @@ impl State {
                 self.change_alerts(*revision, changes)?;
                 Ok(None)
             }
+            Change::SetSource { stack, revision, source } => {
+                self.set_source(stack, *revision, source.as_deref())?;
+                Ok(None)
+            }
             Change::ChangeBackups(changes) => {
                 changes.iter().try_for_each(|change| self.change_backups(change))?;
                 Ok(None)

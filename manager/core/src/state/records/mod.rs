@@ -9,5 +9,6 @@ pub mod certificates;
 pub mod project_archives;
 pub mod releases;
 pub mod replication;
+pub mod sources;
 mod volume_operations;
 pub mod volumes;

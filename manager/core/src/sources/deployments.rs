@@ -1,0 +1,103 @@
+//! The effect of deployments and rollbacks on a source. It is committed with them, so the source always matches the stack.
+
+use super::{SourceError, open, runs, store};
+use crate::{
+    authz::{self, Proof},
+    releases::Started,
+    requests::stack::{Action, StackObject},
+    state::{Change, State, records::sources::Source},
+};
+use proto::{
+    model::{
+        Name, Timestamp,
+        variables::{STORED_BYTES_MAX, Variables},
+    },
+    wire::StackText,
+};
+
+/// Checks a deployment against its stack's source, and returns the change to that. `proof` is that of a user or a run.
+pub fn deployed(
+    state: &State,
+    proof: Option<Proof>,
+    stack: &Name,
+    started: &Started,
+    text: Option<&StackText>,
+    now: Timestamp,
+) -> Result<Option<Change>, SourceError> {
+    // Otherwise a run that was canceled after its authentication would count as a manual deployment.
+    let user = proof.map(|proof| authz::find(state, proof).ok_or(SourceError::Revoked)).transpose()?;
+    if text.is_some_and(|it| it.text.len() > STORED_BYTES_MAX) {
+        return Err(SourceError::TextTooLarge);
+    }
+    let run = match proof {
+        Some(Proof::Token(token)) => state.source_of_run(token),
+        Some(Proof::Certificate(_)) | None => None,
+    };
+    let source = match (run, text, state.source(stack)) {
+        (Some((own, _)), ..) if own != stack => return Err(SourceError::OutOfScope(stack.clone())),
+        (Some((_, source)), ..) => by_run(stack, source.clone(), started, text)?,
+        (None, Some(text), _) => with_text(stack, open(state, user, stack)?, text)?,
+        (None, None, Some(source)) if started.release.is_some() => {
+            suspended(Source { text: None, ..source.clone() }, now)
+        }
+        (None, None, _) => return Ok(None),
+    };
+    Ok(store_if_changed(state, stack, source))
+}
+
+/// Suspends the source of a stack that a user rolls back, so that neither a run nor a new variable undoes that.
+pub fn rolled_back(state: &State, stack: &Name, started: &Started, now: Timestamp) -> Option<Change> {
+    let source = state.source(stack).filter(|_| started.release.is_some())?;
+    store_if_changed(state, stack, suspended(source.clone(), now))
+}
+
+fn store_if_changed(state: &State, stack: &Name, source: Source) -> Option<Change> {
+    (state.source(stack) != Some(&source)).then(|| store(state, stack, source))
+}
+
+fn by_run(
+    stack: &Name,
+    mut source: Source,
+    started: &Started,
+    text: Option<&StackText>,
+) -> Result<Source, SourceError> {
+    let whole = &started.whole;
+    if whole.state.stack(whole.stack).is_none_or(|it| it.spec.services.is_empty()) {
+        return Err(SourceError::NoServices(stack.clone()));
+    }
+    let repository = source.repository.as_mut().ok_or(SourceError::Revoked)?;
+    let removed = whole
+        .changes
+        .iter()
+        .filter(|it| it.action == Action::Remove && matches!(it.object, StackObject::Service { .. }));
+    let removed: Vec<String> = removed.map(|it| it.name.clone()).collect();
+    if !repository.may_prune && !removed.is_empty() {
+        return Err(SourceError::FirstPrune(stack.clone(), removed.join(", ")));
+    }
+    repository.may_prune = true;
+    if let Some(run) = repository.runs.last_mut() {
+        run.release = started.release.or(run.release);
+    }
+    Ok(Source { text: text.map(|it| it.text.clone()), ..source })
+}
+
+fn with_text(stack: &Name, source: Source, text: &StackText) -> Result<Source, SourceError> {
+    if source.repository.is_some() {
+        return Err(SourceError::Following(stack.clone()));
+    }
+    if source.revision != text.revision {
+        let error = if text.revision == 0 { SourceError::Unnamed } else { SourceError::Changed };
+        return Err(error(stack.clone()));
+    }
+    let variables = Variables::from_iter(&text.variables);
+    variables.check()?;
+    Ok(Source { variables, text: Some(text.text.clone()), is_suspended: false, ..source })
+}
+
+fn suspended(mut source: Source, now: Timestamp) -> Source {
+    runs::cancel(&mut source, now);
+    if let Some(repository) = &mut source.repository {
+        (repository.request, repository.fetch_failure) = (None, None);
+    }
+    Source { is_suspended: source.repository.is_some() || source.text.is_some(), ..source }
+}

@@ -1,0 +1,109 @@
+//! When the leader fetches a repository, and how a run starts and ends.
+//!
+//! ```text
+//! poll: a new commit --.                      .--> Succeeded, Failed
+//! a user's request ----+--> checkout --> Running --> Canceled, by a user's change
+//! a new leader --------'  (a failure is retried)
+//! ```
+//!
+//! Each function returns the source to store, with the revision that it was given. So the result of a fetch is discarded if a
+//! user has changed the source meanwhile.
+
+use crate::state::{
+    State,
+    records::sources::{FetchFailure, Run, RunOutput, RunRequest, RunState, Source, Sources, Trigger},
+};
+use proto::{
+    backoff,
+    model::{Timestamp, TokenDigest},
+};
+use std::time::Duration;
+
+/// The interval between polls.
+pub const POLL_INTERVAL: Duration = Duration::from_secs(60);
+/// The shortest interval between polls that webhooks request, and the first delay after a failure.
+pub const POLL_INTERVAL_MIN: Duration = Duration::from_secs(5);
+const RUNS_MAX: usize = 10;
+
+/// Returns the sources that the leader polls and deploys.
+pub fn followed(state: &State) -> Sources {
+    let is_active =
+        |source: &Source| source.repository.is_some() && !source.is_suspended && !state.backups().is_standby;
+    let active = state.sources().iter().filter(|(_, source)| is_active(source));
+    active.map(|(stack, source)| (stack.clone(), source.clone())).collect()
+}
+
+/// Returns whether a run is due whatever the commit is: it was requested, or an earlier leader left it unfinished.
+pub fn is_pending(source: &Source) -> bool {
+    source.running().is_some() || source.repository.as_ref().is_some_and(|it| it.request.is_some())
+}
+
+/// Returns whether a run is due for a commit. A commit that has failed is not retried. A URL may abbreviate it.
+pub fn is_due(source: &Source, commit: &str) -> bool {
+    let last = source.repository.as_ref().and_then(|repository| repository.runs.last());
+    is_pending(source) || last.is_none_or(|run| !run.commit.starts_with(commit))
+}
+
+/// Returns the delay after consecutive failures. A checkout that fails late, as at the size limit, must not occupy the leader.
+pub fn retry_delay(failures: u32, checkout_time: Duration) -> Duration {
+    backoff::delay(POLL_INTERVAL_MIN, POLL_INTERVAL, failures.saturating_sub(1)).max(checkout_time * 10)
+}
+
+/// Records a successful fetch, and pins the host keys that it has seen.
+pub fn fetched(source: &Source, known_hosts: &str) -> Source {
+    let mut source = source.clone();
+    if let Some(repository) = &mut source.repository {
+        repository.fetch_failure = None;
+        known_hosts.clone_into(&mut repository.credentials.known_hosts);
+    }
+    source
+}
+
+/// Records a failed fetch.
+pub fn fetch_failed(source: &Source, reason: String, now: Timestamp) -> Source {
+    let mut source = source.clone();
+    if let Some(repository) = &mut source.repository {
+        let since = repository.fetch_failure.as_ref().map_or(now, |failure| failure.since);
+        repository.fetch_failure = Some(FetchFailure { since, reason });
+    }
+    source
+}
+
+/// Starts a run. An unfinished one is repeated under its number, and its old token stops working.
+pub fn start(mut source: Source, commit: &str, subject: &str, token: TokenDigest, now: Timestamp) -> Source {
+    let unfinished = source.running().map(|run| (run.number, run.request, run.release));
+    let Some(repository) = &mut source.repository else { return source };
+    let (number, request, release) = unfinished.unwrap_or_else(|| {
+        let by_commit = RunRequest { trigger: Trigger::Commit, overwrites_project_files: false };
+        let number = repository.runs.last().map_or(0, |run| run.number) + 1;
+        (number, repository.request.take().unwrap_or(by_commit), None)
+    });
+    repository.runs.retain(|run| run.number < number && run.number + RUNS_MAX as u64 > number);
+    repository.runs.push(Run {
+        number,
+        request,
+        commit: commit.to_owned(),
+        subject: subject.to_owned(),
+        started_at: now,
+        release,
+        state: RunState::Running(token),
+        output: RunOutput::default(),
+    });
+    source
+}
+
+/// Ends the run that has a token. Returns `None` if it was canceled or repeated.
+pub fn finish(state: &State, token: TokenDigest, end: RunState, output: RunOutput) -> Option<Source> {
+    let mut source = state.source_of_run(token)?.1.clone();
+    let run = source.repository.as_mut()?.runs.last_mut()?;
+    (run.state, run.output) = (end, output);
+    Some(source)
+}
+
+/// Cancels the unfinished run, which revokes its token.
+pub(super) fn cancel(source: &mut Source, now: Timestamp) {
+    let last = source.repository.as_mut().and_then(|repository| repository.runs.last_mut());
+    if let Some(run) = last.filter(|run| matches!(run.state, RunState::Running(_))) {
+        run.state = RunState::Canceled(now);
+    }
+}

@@ -1,0 +1,117 @@
+//! A source as a user sees it: never with values or credentials. A viewer gets no file, and of a run's output only what alerts quote.
+
+use super::{is_visible, output::last_lines};
+use crate::state::{
+    State,
+    records::sources::{Repository, Run, RunState, Source, Trigger},
+};
+use proto::{
+    model::{Name, User, UserRole},
+    wire::{self, stack_run},
+};
+use sha2::{Digest, Sha256};
+
+/// Returns a source with its text, and with its runs from `first_run` on.
+pub fn view(
+    state: &State,
+    user: Option<&User>,
+    stack: &Name,
+    source: &Source,
+    first_run: u64,
+) -> wire::StackSource {
+    let mut view = summary(state, user, stack, source);
+    let is_operator = is_operator(user);
+    if is_operator {
+        view.text = source.text.clone().unwrap_or_default();
+    }
+    if let (Some(git), Some(repository)) = (&mut view.git, &source.repository) {
+        let runs = repository.runs.iter().filter(|run| run.number >= first_run);
+        git.runs = runs.map(|run| of_run(run, is_operator)).collect();
+    }
+    view
+}
+
+/// Returns the sources of a user's stacks, each with its last run.
+pub fn list(state: &State, user: Option<&User>) -> Vec<wire::StackSource> {
+    let visible = state.sources().iter().filter(|(stack, _)| is_visible(user, stack));
+    visible.map(|(stack, source)| summary(state, user, stack, source)).collect()
+}
+
+/// Returns a value that changes with a stack's source and with each of its releases.
+pub fn version(state: &State, stack: &Name) -> String {
+    let release = state.stack_named(stack).and_then(|stack| state.latest_release(stack.id));
+    format!("{}.{}", release.map_or(0, |it| it.number), state.source(stack).map_or(0, |it| it.revision))
+}
+
+/// Returns the stack whose webhook has a secret. Digests are compared, so that the duration reveals nothing.
+pub fn stack_of_webhook<'a>(state: &'a State, secret: &str) -> Option<&'a Name> {
+    let digest = Sha256::digest(secret);
+    let has_secret = |source: &Source| {
+        source.repository.as_ref().is_some_and(|repository| Sha256::digest(&repository.webhook) == digest)
+    };
+    state.sources().iter().find(|(_, source)| has_secret(source)).map(|(stack, _)| stack)
+}
+
+fn is_operator(user: Option<&User>) -> bool {
+    user.is_none_or(|user| user.level >= UserRole::Operator)
+}
+
+fn summary(state: &State, user: Option<&User>, stack: &Name, source: &Source) -> wire::StackSource {
+    wire::StackSource {
+        stack: stack.to_string(),
+        version: version(state, stack),
+        variables: source.variables.0.keys().cloned().collect(),
+        has_text: source.text.is_some(),
+        text: String::new(),
+        is_suspended: source.is_suspended,
+        git: source.repository.as_ref().map(|repository| of_repository(state, user, repository)),
+    }
+}
+
+fn of_repository(state: &State, user: Option<&User>, repository: &Repository) -> wire::GitSource {
+    let site = state.cluster().and_then(|it| it.spec.edge.dashboard.as_ref()).filter(|_| is_operator(user));
+    let (failure, last) = (repository.fetch_failure.as_ref(), repository.runs.last());
+    wire::GitSource {
+        url: repository.url.to_string(),
+        files: repository.files.clone(),
+        profiles: repository.profiles.clone(),
+        user: repository.user.as_ref().map(Name::to_string).unwrap_or_default(),
+        deploy_key: repository.deploy_key.clone(),
+        host_keys: repository.credentials.host_keys(),
+        webhook_url: site
+            .map(|it| format!("https://{}/hooks/{}", it.host, repository.webhook))
+            .unwrap_or_default(),
+        fetch_error: failure.map(|it| it.reason.clone()).unwrap_or_default(),
+        failing_since: failure.map_or(0, |it| it.since.0),
+        requested_run: repository.request.map_or(0, |_| last.map_or(0, |run| run.number) + 1),
+        runs: last.map(|run| of_run(run, false)).into_iter().collect(),
+    }
+}
+
+fn of_run(run: &Run, has_output: bool) -> wire::StackRun {
+    let (state, ended_at) = match run.state {
+        RunState::Running(_) => (stack_run::State::Running, 0),
+        RunState::Succeeded(at) => (stack_run::State::Succeeded, at.0),
+        RunState::Failed(at) => (stack_run::State::Failed, at.0),
+        RunState::Canceled(at) => (stack_run::State::Canceled, at.0),
+    };
+    let trigger = match run.request.trigger {
+        Trigger::Commit => stack_run::Trigger::Commit,
+        Trigger::Variables => stack_run::Trigger::Variables,
+        Trigger::Follow => stack_run::Trigger::Follow,
+        Trigger::Sync => stack_run::Trigger::Sync,
+    };
+    wire::StackRun {
+        number: run.number,
+        state: state.into(),
+        trigger: trigger.into(),
+        commit: run.commit.clone(),
+        subject: run.subject.clone(),
+        started_at: run.started_at.0,
+        ended_at,
+        release: run.release.unwrap_or(0),
+        error: if state == stack_run::State::Failed { last_lines(&run.output) } else { String::new() },
+        output: if has_output { run.output.text.clone() } else { String::new() },
+        output_offset: run.output.offset,
+    }
+}

@@ -1,0 +1,137 @@
+//! The stored form of stacks' sources. Needs feature level 14.
+
+use proto::model::{
+    Name, Timestamp, TokenDigest, User,
+    git::{GitCredentials, GitUrl},
+    variables::Variables,
+};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The sources by stack name. A source can exist before its stack does.
+pub type Sources = BTreeMap<Name, Arc<Source>>;
+
+/// What the cluster needs to deploy a stack by itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Source {
+    /// The state's version at its last change; 0 if it is not stored.
+    pub revision: u64,
+    /// The values for interpolation.
+    pub variables: Variables,
+    /// The Compose file. With a repository, it is only a copy for display.
+    pub text: Option<String>,
+    /// The repository that the stack follows.
+    pub repository: Option<Repository>,
+    /// Whether a manual deployment or rollback has replaced what the source deployed.
+    pub is_suspended: bool,
+    /// The default user of runs, which has no token. It outlives the repository, so that a running release can finish.
+    pub operator: Option<User>,
+}
+
+/// A followed repository.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Repository {
+    /// Its location.
+    pub url: GitUrl,
+    /// The credentials for it and its submodules.
+    pub credentials: GitCredentials,
+    /// The public half of the SSH key, if the cluster generated that.
+    pub deploy_key: String,
+    /// The last segment of the webhook's path.
+    pub webhook: String,
+    /// The Compose files; empty for the default ones.
+    pub files: Vec<String>,
+    /// The active profiles.
+    pub profiles: Vec<String>,
+    /// The cluster's user whose permissions runs have, in place of [`Source::operator`].
+    pub user: Option<Name>,
+    /// Whether a run may remove services. It is set by `--force`, and by the first accepted deployment.
+    pub may_prune: bool,
+    /// The next run, if it is due whatever the commit is.
+    pub request: Option<RunRequest>,
+    /// Set while fetches fail.
+    pub fetch_failure: Option<FetchFailure>,
+    /// Oldest first. Only the last one can be running.
+    pub runs: Vec<Run>,
+}
+
+/// The reason for a run, and its options.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunRequest {
+    /// The reason.
+    pub trigger: Trigger,
+    /// `--overwrite-project-files`.
+    pub overwrites_project_files: bool,
+}
+
+/// What starts a run. Of several pending ones, the greatest counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Trigger {
+    /// The reference has moved.
+    Commit,
+    /// A variable has changed.
+    Variables,
+    /// `stack follow`.
+    Follow,
+    /// `stack sync`, which also resolves unchanged image tags.
+    Sync,
+}
+
+/// Consecutive failures to fetch a repository.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FetchFailure {
+    /// The time of the first.
+    pub since: Timestamp,
+    /// The cause of the last.
+    pub reason: String,
+}
+
+/// One deployment of a commit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Run {
+    /// Its number, from 1.
+    pub number: u64,
+    /// Its reason and options.
+    pub request: RunRequest,
+    /// The commit.
+    pub commit: String,
+    /// The first line of the commit's message.
+    pub subject: String,
+    /// The start of its last attempt.
+    pub started_at: Timestamp,
+    /// The release that it has started.
+    pub release: Option<u64>,
+    /// Its state.
+    pub state: RunState,
+    /// The end of its output, once it has ended.
+    pub output: RunOutput,
+}
+
+/// The state of a run, with the time at which it ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RunState {
+    /// Its RPCs authenticate with this digest, for which no token is known.
+    Running(TokenDigest),
+    /// The commit is deployed.
+    Succeeded(Timestamp),
+    /// The output has the cause.
+    Failed(Timestamp),
+    /// A user has changed the stack or its source.
+    Canceled(Timestamp),
+}
+
+/// The last whole lines of a run's output, without the values of variables.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunOutput {
+    /// The number of bytes that were dropped before `text`.
+    pub offset: u64,
+    /// The lines.
+    pub text: String,
+}
+
+impl Source {
+    /// Returns the unfinished run.
+    pub fn running(&self) -> Option<&Run> {
+        self.repository.as_ref()?.runs.last().filter(|run| matches!(run.state, RunState::Running(_)))
+    }
+}
