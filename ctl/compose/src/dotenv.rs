@@ -5,7 +5,7 @@
 use crate::{
     interpolate::{self, Lookup},
     place::{KeyPath, SourceLocation},
-    report::Report,
+    report::{Finding, Report},
 };
 use std::collections::BTreeMap;
 
@@ -62,7 +62,45 @@ pub fn parse(
             order.push(name);
         }
     }
+    reject_sops(file, known.keys(), report);
     order.into_iter().filter_map(|name| known.remove_entry(name)).collect()
+}
+
+/// Parses the variables that a user stores for a stack. Unlike in [`parse`], nothing is omitted or becomes empty.
+pub fn parse_stored(file: &str, text: &str, outer: Lookup) -> Result<Vec<(String, String)>, Vec<Finding>> {
+    let report = Report::requiring_variables();
+    let variables = parse(file, text, outer, &|_| None, &report);
+    let mut scanner = Scanner { rest: text, line: 1 };
+    while let Some(line) = scanner.next_statement() {
+        if matches!(scanner.statement(), Ok((name, Written::None)) if outer(name).is_none()) {
+            let place = SourceLocation { line, ..SourceLocation::start_of(file) };
+            report.error(&place, &KeyPath::root(), "there is no value: expected NAME=VALUE");
+        }
+    }
+    let findings = [report.errors(), report.warnings()].concat();
+    if findings.is_empty() { Ok(variables) } else { Err(findings) }
+}
+
+/// Formats variables as an env file from which [`parse`] returns the same values.
+pub fn format(variables: &BTreeMap<String, String>) -> String {
+    let escaped = |c: char| match c {
+        '\\' | '"' | '$' => format!("\\{c}"),
+        '\n' => "\\n".to_owned(),
+        '\r' => "\\r".to_owned(),
+        c => c.to_string(),
+    };
+    let line = |(name, value): (&String, &String)| {
+        format!("export {name}=\"{}\"\n", value.chars().map(escaped).collect::<String>())
+    };
+    variables.iter().map(line).collect()
+}
+
+/// Rejects a file that SOPS has encrypted, whose ciphertext would become the values.
+fn reject_sops<'a>(file: &str, mut names: impl Iterator<Item = &'a String>, report: &Report) {
+    if names.any(|name| name == "sops_mac") {
+        let message = "the file is encrypted with SOPS: decrypt it first, for example with `sops exec-env`";
+        report.error(&SourceLocation::start_of(file), &KeyPath::root(), message);
+    }
 }
 
 /// Parses an env file without quoting or interpolation, as `docker run --env-file` does.
@@ -73,10 +111,12 @@ pub fn parse_raw(file: &str, text: &str, outer: Lookup, report: &Report) -> Vec<
         None => outer(line.trim_end()).map(|value| (line.trim_end().to_owned(), value)),
     };
     let place = SourceLocation::start_of(file);
-    lines
+    let variables: Vec<_> = lines
         .filter_map(variable)
         .take_while(|(_, value)| report.has_room(1 + value.len() / 64, &place))
-        .collect()
+        .collect();
+    reject_sops(file, variables.iter().map(|(name, _)| name), report);
+    variables
 }
 
 enum Written {
@@ -279,6 +319,34 @@ mod tests {
         fn double_quoted_values_round_trip(value in "[an0=\"'\\\\$ #\né{}]{0,30}") {
             let escaped = value.replace('\\', "\\\\").replace('"', "\\\"").replace('$', "\\$");
             prop_assert_eq!(read(&format!("A=\"{escaped}\" # c\r\nB=1")), (format!("A={value}|B=1"), vec![]));
+        }
+    }
+
+    #[test]
+    fn a_stored_variable_is_never_omitted_cut_or_ciphertext() {
+        let outer = |name: &str| (name == "KNOWN").then(|| "1".to_owned());
+        let stored = |text| parse_stored("vars", text, &outer).map_err(|findings| findings[0].to_string());
+        assert_eq!(
+            stored("KNOWN\nB='a$b'"),
+            Ok(vec![("KNOWN".into(), "1".into()), ("B".into(), "a$b".into())])
+        );
+        for (text, expected) in [
+            ("A=1\nB", "there is no value"),
+            ("A=ab$cd", "variable cd is not set"),
+            ("A=ENC[AES256_GCM,data:x]\nsops_mac=ENC[AES256_GCM,data:y]", "encrypted with SOPS"),
+        ] {
+            assert!(stored(text).unwrap_err().contains(expected), "{text}");
+        }
+    }
+
+    proptest::proptest! {
+        #![proptest_config(crate::seeded())]
+
+        #[test]
+        fn formatted_variables_parse_to_the_same_values(value in r#"[a0n$\{\}\\"'# \r\n]{0,12}"#) {
+            let variables = BTreeMap::from([("A".to_owned(), value)]);
+            let parsed = parse_stored("vars", &format(&variables), &|_| None).map(BTreeMap::from_iter);
+            proptest::prop_assert_eq!(parsed, Ok(variables));
         }
     }
 }

@@ -28,6 +28,7 @@ mod variables;
 pub mod words;
 pub mod yaml;
 
+pub use dotenv::{format as format_env_file, parse_stored as parse_stored_variables};
 pub use files::{Files, join};
 pub use load::{Source, Values, load, project_variables};
 pub use node::{Key, Map, MergeTag, Node, Value};

@@ -42,13 +42,14 @@ pub struct Report {
     warnings: RefCell<BTreeSet<Finding>>,
     /// Where texts stand whose variables could not be filled in.
     unfilled: RefCell<BTreeSet<SourceLocation>>,
-    /// Unset variables that already have a warning.
+    /// Unset variables that were already reported.
     unset: RefCell<BTreeSet<String>>,
     /// The variable values to redact from diagnostics at each location.
     substitutions: RefCell<BTreeMap<SourceLocation, Substitution>>,
     /// The variable values to redact from quotes at any location.
     known_values: RefCell<KnownValues>,
     values: Cell<usize>,
+    requires_variables: bool,
 }
 
 impl fmt::Debug for Report {
@@ -62,6 +63,12 @@ impl fmt::Debug for Report {
 }
 
 impl Report {
+    /// Returns a report in which an unset variable without a default is an error. It is for files that the cluster deploys,
+    /// where no user reads a warning before a password becomes empty.
+    pub fn requiring_variables() -> Self {
+        Self { requires_variables: true, ..Self::default() }
+    }
+
     /// Notes an error. Of a text whose variables are not filled in nothing else can be said.
     pub fn error(&self, place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) {
         if !self.unfilled.borrow().contains(place) {
@@ -80,9 +87,17 @@ impl Report {
         self.unfilled.borrow_mut().insert(place.clone());
     }
 
-    /// Warns about an unset variable, once for each name.
+    /// Reports an unset variable, once for each name.
     pub(crate) fn unset_variable(&self, place: &SourceLocation, path: &KeyPath, name: &str) {
-        if self.unset.borrow_mut().insert(name.to_owned()) {
+        let is_first = self.unset.borrow_mut().insert(name.to_owned());
+        if self.requires_variables {
+            if is_first {
+                let message = format!(
+                    "variable {name} is not set: add it to the stack's variables, or use ${{{name}:-}}"
+                );
+                self.error(place, path, message);
+            }
+        } else if is_first {
             let message = format!(
                 "variable {name} is not set and defaults to an empty string: set it, or use ${{{name}:-}}"
             );

@@ -1,7 +1,7 @@
 //! Checks out a Git repository with the node's `git`. Runs in the helper.
 
 use super::{
-    HOME, MAX_BYTES,
+    HOME,
     request::{GitRequest, is_hex},
 };
 use std::{
@@ -22,15 +22,19 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(600);
 const NORMALIZE: &str =
     r#"d=$(git rev-parse --git-dir) && rm -rf "$d/index" "$d/logs" "$d/FETCH_HEAD" && git read-tree HEAD"#;
 
-/// Fills the empty directory `destination`.
-pub(super) fn check_out(request: &GitRequest, destination: &Path) -> Result<(), String> {
+/// Fills the empty directory `destination`, and returns the commit and the first line of its message.
+pub(super) fn check_out(
+    request: &GitRequest,
+    destination: &Path,
+    max_bytes: u64,
+) -> Result<(String, String), String> {
     let unwritable = |error: io::Error| format!("cannot store the checkout: {error}");
     // No file of the repository can have this name.
     let random = getrandom::u64().map_err(|error| error.to_string())?;
     let checkout = destination.join(format!(".checkout-{random:016x}"));
     fs::create_dir(&checkout).and_then(|()| configure(request)).map_err(unwritable)?;
     let watched = destination.to_owned();
-    thread::spawn(move || enforce_limits(watched));
+    thread::spawn(move || enforce_limits(watched, max_bytes));
     let git = |args: &[&str]| run(&checkout, "git", args);
     let init = |options: &[&str]| {
         git(&[&["init", "--quiet", "--template="][..], options].concat())?;
@@ -61,6 +65,7 @@ pub(super) fn check_out(request: &GitRequest, destination: &Path) -> Result<(), 
         git(&[&update[..], &["--depth=1"]].concat()).or_else(|_| git(&update))?;
     }
     eprintln!("{commit}");
+    let subject = git(&["log", "-1", "--format=%s", &commit])?;
     if request.keeps_git_dir && request.subdirectory.is_empty() {
         let fetched = fs::read_to_string(checkout.join(".git/FETCH_HEAD")).unwrap_or_default();
         if revision == "FETCH_HEAD" && fetched.contains("\ttag '") {
@@ -76,12 +81,16 @@ pub(super) fn check_out(request: &GitRequest, destination: &Path) -> Result<(), 
     if !source.is_dir() || !source.canonicalize().is_ok_and(|real| real == source) {
         return Err(format!("{:?} is not a directory in commit {commit}", request.subdirectory));
     }
-    move_entries(&source, destination).and_then(|()| fs::remove_dir_all(&checkout)).map_err(unwritable)
+    move_entries(&source, destination).and_then(|()| fs::remove_dir_all(&checkout)).map_err(unwritable)?;
+    Ok((commit, subject))
 }
 
 /// Writes the user's Git configuration, which is in memory.
-fn configure(request: &GitRequest) -> io::Result<()> {
-    let mut config = String::from("[gc]\nauto = 0\n[maintenance]\nauto = false\n");
+pub(super) fn configure(request: &GitRequest) -> io::Result<()> {
+    let mut config = String::from("[gc]\nauto = 0\n[maintenance]\nauto = false\n[protocol]\nallow = never\n");
+    for protocol in ["http", "https", "git"] {
+        config.push_str(&format!("[protocol \"{protocol}\"]\nallow = always\n"));
+    }
     if let Some(line) = &request.credentials {
         fs::write(Path::new(HOME).join(".git-credentials"), format!("{line}\n"))?;
         config.push_str("[credential]\nhelper = store\n");
@@ -103,13 +112,13 @@ fn fetch<'a>(checkout: &Path, reference: &'a str) -> Result<&'a str, String> {
 }
 
 /// Returns a program's standard output, or its last error lines.
-fn run(directory: &Path, program: &str, args: &[&str]) -> Result<String, String> {
+pub(super) fn run(directory: &Path, program: &str, args: &[&str]) -> Result<String, String> {
     let mut command = Command::new(program);
     command.args(args).current_dir(directory);
-    command.envs([("GIT_ALLOW_PROTOCOL", "http:https:git"), ("GIT_TERMINAL_PROMPT", "0"), ("LC_ALL", "C")]);
+    command.envs([("GIT_TERMINAL_PROMPT", "0"), ("LC_ALL", "C")]);
     let output = command.output().map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => {
-            format!("{program} is not installed on the node that builds: install it there")
+            format!("{program} is not installed on the node that fetches: install it there")
         }
         _ => format!("cannot run {program}: {error}"),
     })?;
@@ -122,14 +131,14 @@ fn run(directory: &Path, program: &str, args: &[&str]) -> Result<String, String>
 }
 
 /// Exits the helper, and so its container, when the checkout is too large or stalls.
-fn enforce_limits(directory: PathBuf) {
+fn enforce_limits(directory: PathBuf, max_bytes: u64) {
     let (mut size, mut changed_at) = (0, Instant::now());
     let reason = loop {
         thread::sleep(POLL_INTERVAL);
         // Measuring can fail while git renames directories.
         match worker_files::disk_usage(&directory).unwrap_or(size) {
-            now if now > MAX_BYTES => {
-                break format!("the repository exceeds the limit of {} GiB", MAX_BYTES >> 30);
+            now if now > max_bytes => {
+                break format!("the repository exceeds the limit of {} GiB", max_bytes >> 30);
             }
             now if now != size => (size, changed_at) = (now, Instant::now()),
             _ if changed_at.elapsed() > STALL_TIMEOUT => {

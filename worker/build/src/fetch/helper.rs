@@ -1,9 +1,9 @@
 //! The process that fetches, inside its container.
 
-use super::{DESTINATION, DOWNLOAD, HELPER_COMMAND, REQUEST, git, http, request::Request};
+use super::{DESTINATION, DOWNLOAD, HELPER_COMMAND, MAX_BYTES, REQUEST, follow, git, http, request::Request};
 use std::{fs, path::Path, process::ExitCode};
 
-/// Executes the request that the daemon mounted. An error goes to standard output, and progress to standard error.
+/// Executes the request that the daemon mounted. A result or an error goes to standard output, and progress to standard error.
 pub fn main() -> ExitCode {
     match fetch() {
         Ok(()) => ExitCode::SUCCESS,
@@ -24,6 +24,10 @@ fn fetch() -> Result<(), String> {
         Request::Download { url, sha256 } => {
             http::download(&url, sha256.as_deref(), &destination.join(DOWNLOAD))
         }
-        Request::Git(request) => git::check_out(&request, destination),
+        Request::Git(request) => git::check_out(&request, destination, MAX_BYTES).map(drop),
+        Request::Follow { url, credentials, checks_out } => {
+            let head = follow::fetch(&url, &credentials, checks_out.then_some(destination))?;
+            serde_json::to_string(&head).map(|json| println!("{json}")).map_err(|error| error.to_string())
+        }
     }
 }

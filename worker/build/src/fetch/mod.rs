@@ -1,17 +1,21 @@
-//! Fetches URLs and Git repositories for a build.
+//! Fetches URLs and Git repositories, for builds and for stacks that follow a repository.
 //!
 //! The daemon never contacts the server. It runs this binary as `shoal build-fetch` ([`helper_main`]) in a container, as an
 //! unprivileged user and with the network of `RUN`. The container sees the node's programs, libraries and CA certificates
 //! read-only, and can write only to the destination.
 
+mod follow;
 mod git;
 mod helper;
 mod http;
+pub mod jail;
 mod request;
 
+pub use follow::Head;
 pub use helper::main as helper_main;
 
 use nix::sys::stat::Mode;
+use proto::model::git::{GitCredentials, GitUrl};
 use request::{GitRequest, Request};
 use std::{
     env,
@@ -40,8 +44,10 @@ const DESTINATION: &str = "/destination";
 const HOME: &str = "/tmp";
 /// The name under which the helper stores a download.
 const DOWNLOAD: &str = "download";
-/// The most bytes that are kept of the helper's error message.
-const MAX_MESSAGE_BYTES: usize = 4096;
+/// The most bytes that are kept of the helper's result or error message.
+const MAX_MESSAGE_BYTES: usize = 16 << 10;
+/// `ssh` requires an entry for its user.
+const PASSWD: &str = "nobody:x:65534:65534::/tmp:/bin/sh\n";
 /// The node's paths that the helper sees, where they exist. None of them holds private keys.
 const NODE_PATHS: [&str; 15] = [
     "/bin",
@@ -120,10 +126,24 @@ impl Fetcher {
     ) -> Result<(), FetchError> {
         let request =
             GitRequest::parse(url, checksum, keeps_git_dir).map_err(|reason| failed(url, reason))?;
-        self.run(url, &Request::Git(request), directory).await
+        self.run(url, &Request::Git(request), directory).await.map(drop)
     }
 
-    async fn run(&self, url: &str, request: &Request, directory: &Path) -> Result<(), FetchError> {
+    /// Returns the head of a followed repository. `checks_out` also fills the empty directory with the whole repository.
+    pub async fn follow(
+        &self,
+        url: &GitUrl,
+        credentials: &GitCredentials,
+        checks_out: bool,
+        directory: &Path,
+    ) -> Result<Head, FetchError> {
+        let request = Request::Follow { url: url.clone(), credentials: credentials.clone(), checks_out };
+        let result = self.run(&url.remote, &request, directory).await?;
+        serde_json::from_str(&result).map_err(|error| failed(&url.remote, format!("invalid result: {error}")))
+    }
+
+    /// Runs the helper, and returns its standard output.
+    async fn run(&self, url: &str, request: &Request, directory: &Path) -> Result<String, FetchError> {
         let command = self.command(request, directory).map_err(|error| failed(url, error))?;
         lchown(directory, Some(NOBODY), Some(NOBODY)).map_err(|error| failed(url, error))?;
         let (sender, mut receiver) = mpsc::channel(4);
@@ -140,28 +160,32 @@ impl Fetcher {
             }
             String::from_utf8_lossy(&message).trim().to_owned()
         };
-        match tokio::join!(self.runner.run(command, sender, &self.cancel), collect) {
-            (Ok(0), _) => {}
+        let result = match tokio::join!(self.runner.run(command, sender, &self.cancel), collect) {
+            (Ok(0), result) => result,
             (Ok(code), message) if message.is_empty() => {
                 return Err(failed(url, format!("`shoal {HELPER_COMMAND}` exited with code {code}")));
             }
             (Ok(_), message) => return Err(failed(url, message)),
             (Err(BuildRunError::Canceled), _) => return Err(FetchError::Canceled),
             (Err(error), _) => return Err(failed(url, error)),
-        }
+        };
         let directory = directory.to_owned();
         let adopted = spawn_blocking(move || adopt(&directory)).await.map_err(|error| failed(url, error))?;
-        adopted.map_err(|error| failed(url, error))
+        adopted.map(|()| result).map_err(|error| failed(url, error))
     }
 
     fn command(&self, request: &Request, directory: &Path) -> io::Result<BuildCommand> {
-        let present = NODE_PATHS.into_iter().filter(|path| Path::new(path).exists());
-        let mut mounts: Vec<BuildMount> =
-            present.map(|path| BuildMount::Host { source: path.into(), target: path.into() }).collect();
+        let mut mounts = node_mounts()?;
         // A file, because arguments would show credentials to the node's users.
         let content = serde_json::to_vec(request)?;
         mounts.extend([
-            BuildMount::Host { source: own_binary()?, target: PROGRAM.into() },
+            BuildMount::File {
+                content: PASSWD.into(),
+                target: "/etc/passwd".into(),
+                uid: 0,
+                gid: 0,
+                mode: 0o444,
+            },
             BuildMount::File { content, target: REQUEST.into(), uid: NOBODY, gid: NOBODY, mode: 0o400 },
             BuildMount::Tmpfs { target: HOME.into(), size_bytes: Some(64 << 20) },
             BuildMount::Directory { source: directory.into(), target: DESTINATION.into(), is_writable: true },
@@ -179,6 +203,13 @@ impl Fetcher {
             settings: self.settings.clone(),
         })
     }
+}
+
+/// Returns the mounts of this binary, and of the node's programs and libraries.
+fn node_mounts() -> io::Result<Vec<BuildMount>> {
+    let present = NODE_PATHS.into_iter().filter(|path| Path::new(path).exists());
+    let paths = present.map(|path| (PathBuf::from(path), path)).chain([(own_binary()?, PROGRAM)]);
+    Ok(paths.map(|(source, target)| BuildMount::Host { source, target: target.into() }).collect())
 }
 
 fn failed(url: &str, reason: impl ToString) -> FetchError {

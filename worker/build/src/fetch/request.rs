@@ -1,6 +1,7 @@
 //! Validates what is to be fetched, and describes it to the helper.
 
 use percent_encoding::percent_decode_str;
+use proto::model::git::{GitCredentials, GitUrl, parse_fragment};
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,12 @@ pub(super) enum Request {
         sha256: Option<String>,
     },
     Git(GitRequest),
+    /// The head of a repository that a stack follows, and optionally its files.
+    Follow {
+        url: GitUrl,
+        credentials: GitCredentials,
+        checks_out: bool,
+    },
 }
 
 /// A checkout.
@@ -75,23 +82,15 @@ impl GitRequest {
             format!("{}://{}:{password}@{host}", remote.scheme(), remote.username())
         });
         remote.set_username("").and(remote.set_password(None)).map_err(|()| "invalid URL: it has no host")?;
-        let (reference, subdirectory) = fragment.split_once(':').unwrap_or((fragment, ""));
-        let is_special = |c: char| c.is_whitespace() || c.is_control() || "*?[\\^~".contains(c);
-        if reference.starts_with(['-', '+']) || reference.contains(is_special) {
-            return Err(format!("invalid reference {reference:?}: expected a branch, a tag or a commit"));
-        }
-        let parts: Vec<&str> = subdirectory.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
-        if parts.iter().any(|part| matches!(*part, ".." | ".git")) {
-            return Err(format!("invalid directory {subdirectory:?}: it must be in the repository's tree"));
-        }
+        let (reference, subdirectory) = parse_fragment(fragment).map_err(|error| error.to_string())?;
         if let Some(checksum) = checksum.filter(|checksum| !is_hex(checksum)) {
             return Err(format!("invalid checksum {checksum:?}: expected a commit or its prefix, in hex"));
         }
         Ok(Self {
             remote: remote.to_string(),
             credentials,
-            reference: if reference.is_empty() { "HEAD" } else { reference }.to_owned(),
-            subdirectory: parts.join("/"),
+            reference,
+            subdirectory,
             checksum: checksum.map(str::to_ascii_lowercase),
             keeps_git_dir,
         })
