@@ -23,7 +23,7 @@ pub use checks::backups::{BackupProblem, awaits_restore, backup_problem};
 pub use checks::data_path::data_path_faults;
 pub use checks::replication::replication_state;
 pub use node_loss::{NodeLoss, Risk};
-pub use observe::{observe, observe_with_forecast, replicated_volumes};
+pub use observe::{observe, observe_with_forecast, replicated_volumes, stack_sources};
 pub use observed::{Observed, service_name, stack_of};
 pub use status::{HealthCheck, Status};
 pub use wording::task_reason;

@@ -2,6 +2,7 @@
 
 use crate::{
     Observed,
+    checks::sources::is_followed,
     observed::service_name,
     problem::{Harm, Object},
     wording::with_cause,
@@ -16,7 +17,8 @@ pub(crate) const LIFETIME_MS: i64 = 3_600_000;
 
 pub(crate) fn of(observed: &Observed, now_ms: i64) -> Vec<Incident> {
     let since = now_ms.saturating_sub(LIFETIME_MS);
-    let releases = observed.releases.iter().filter_map(|(stack, all)| failed_release(stack, all, since));
+    let manual = observed.releases.iter().filter(|(stack, _)| !is_followed(&observed.sources, stack));
+    let releases = manual.filter_map(|(stack, all)| failed_release(stack, all, since));
     let services = observed.live_services().filter_map(|service| {
         let (started_at, notice) = failed_run(service, since).or_else(|| rollback(service, since))?;
         (!is_part_of_release(observed, service, started_at)).then_some(notice)

@@ -11,10 +11,11 @@ use futures::future::{BoxFuture, join_all};
 use proto::wire::{
     GetClusterRequest, GetHealthSignalsRequest, GetNodeLossForecastRequest, ListAlertsRequest,
     ListClusterImagesRequest, ListNodesRequest, ListReleasesRequest, ListReplicatedVolumesRequest,
-    ListRoutesRequest, ListServicesRequest, ListTasksRequest, ListVolumeBackupsRequest, Release,
-    ReplicatedVolume, Task, alerts_client::AlertsClient, cluster_images_client::ClusterImagesClient,
-    control_client::ControlClient, ingress_client::IngressClient, monitoring_client::MonitoringClient,
-    replication_client::ReplicationClient, volume_backups_client::VolumeBackupsClient,
+    ListRoutesRequest, ListServicesRequest, ListStackSourcesRequest, ListTasksRequest,
+    ListVolumeBackupsRequest, Release, ReplicatedVolume, StackSource, Task, alerts_client::AlertsClient,
+    cluster_images_client::ClusterImagesClient, control_client::ControlClient, ingress_client::IngressClient,
+    monitoring_client::MonitoringClient, replication_client::ReplicationClient,
+    stack_sources_client::StackSourcesClient, volume_backups_client::VolumeBackupsClient,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -68,8 +69,17 @@ pub fn replicated_volumes(channel: Channel) -> BoxFuture<'static, Result<Vec<Rep
     })
 }
 
+/// Lists the sources of stacks. A cluster without the feature has none.
+pub fn stack_sources(channel: Channel) -> BoxFuture<'static, Result<Vec<StackSource>, Status>> {
+    Box::pin(async move {
+        let listed =
+            client!(StackSourcesClient, channel).list_stack_sources(ListStackSourcesRequest {}).await;
+        Ok(optional(listed)?.sources)
+    })
+}
+
 async fn objects(channel: &Channel) -> Result<Observed, Status> {
-    let (cluster, nodes, services, images, routes, backups, signals, alerts, replicated) = tokio::try_join!(
+    let (cluster, nodes, services, images, routes, backups, signals, alerts, replicated, sources) = tokio::try_join!(
         async { client!(ControlClient, channel).get_cluster(GetClusterRequest {}).await },
         async { client!(ControlClient, channel).list_nodes(ListNodesRequest {}).await },
         async { client!(ControlClient, channel).list_services(ListServicesRequest {}).await },
@@ -88,6 +98,7 @@ async fn objects(channel: &Channel) -> Result<Observed, Status> {
         },
         async { optional(client!(AlertsClient, channel).list_alerts(ListAlertsRequest {}).await) },
         replicated_volumes(channel.clone()),
+        stack_sources(channel.clone()),
     )?;
     let spec = cluster.get_ref().spec.clone().unwrap_or_default();
     let firing = alerts.alerts.iter().filter(|it| it.resolved_at == 0).filter_map(|it| it.incident.as_ref());
@@ -102,6 +113,7 @@ async fn objects(channel: &Channel) -> Result<Observed, Status> {
         autolock: spec.autolock(),
         edge: spec.edge.unwrap_or_default(),
         replicated,
+        sources,
         firing: firing.flat_map(|it| it.effects.iter().chain([it])).map(|it| it.subject.clone()).collect(),
         encryption: cluster.into_inner().encryption,
         signals,

@@ -5,8 +5,8 @@ use proto::{
     wire::{
         AlertChannel, AlertThresholds, CertificateValidity, EdgeSpec, EncryptionStage, EncryptionStatus,
         HealthSignals, ListClusterImagesResponse, ListRoutesResponse, ListVolumeBackupsResponse, Node,
-        NodeLossForecast, NodeState, Release, ReplicatedVolume, Service, Task, TaskState, release,
-        service_spec::Mode,
+        NodeLossForecast, NodeState, Release, ReplicatedVolume, Service, StackSource, Task, TaskState,
+        release, service_spec::Mode,
     },
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +38,8 @@ pub struct Observed {
     pub channels: Vec<AlertChannel>,
     /// The releases of recently changed stacks, oldest first, by the stack's name.
     pub releases: BTreeMap<String, Vec<Release>>,
+    /// The sources of stacks.
+    pub sources: Vec<StackSource>,
     /// The subjects of the alerts that are firing.
     pub firing: BTreeSet<String>,
     /// The volumes that are replicated, or should be.

@@ -3,7 +3,7 @@
 use crate::{
     NodeLoss, Observed,
     causes::LostNodes,
-    checks::{backups, certificates, channels, images, nodes, replication, routes, services},
+    checks::{backups, certificates, channels, images, nodes, replication, routes, services, sources},
     encryption,
     incidents::{self, Group},
     notices,
@@ -34,6 +34,8 @@ pub struct Status {
     images: Option<Check>,
     /// Also `None` without routes.
     routes: Option<Check>,
+    /// Also `None` if no stack follows a repository.
+    sources: Option<Check>,
     /// Also `None` while encryption is off.
     encryption: Option<Check>,
     /// Also `None` without channels.
@@ -49,7 +51,7 @@ pub struct Status {
 /// One check of `shoal status`.
 #[derive(Debug, Clone)]
 pub struct HealthCheck {
-    /// Quorum, Nodes, Services, Rollouts, Certificates, Backups, Replication, Images, Routes, Encryption or Alerts.
+    /// Quorum, Nodes, Services, Rollouts, Certificates, Backups, Replication, Images, Routes, Sources, Encryption or Alerts.
     pub title: &'static str,
     /// Such as `3 of 3 ready`.
     pub summary: String,
@@ -70,6 +72,7 @@ impl Status {
             replication: replication::check(observed, &lost, now_ms),
             images: images::check(&observed.images, &lost),
             routes: routes::check(observed, &lost),
+            sources: sources::check(&observed.sources, now_ms),
             encryption: encryption::check(observed),
             alerts: channels::check(&observed.channels),
             volumes: backups::volumes(&observed.backups),
@@ -122,6 +125,7 @@ impl Status {
             replication: None,
             images: None,
             routes: None,
+            sources: None,
             encryption: None,
             alerts: None,
             volumes: Vec::new(),
@@ -147,6 +151,7 @@ impl Status {
             ("Replication", self.replication.as_ref()),
             (IMAGES, self.images.as_ref()),
             ("Routes", self.routes.as_ref()),
+            ("Sources", self.sources.as_ref()),
             ("Encryption", self.encryption.as_ref()),
             ("Alerts", self.alerts.as_ref()),
         ];

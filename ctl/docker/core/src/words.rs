@@ -30,6 +30,47 @@ pub fn release_user(release: &wire::Release) -> &str {
     if release.user.is_empty() { "(local)" } else { &release.user }
 }
 
+/// Returns the state of a run of a followed stack.
+pub fn run(state: wire::stack_run::State) -> &'static str {
+    use wire::stack_run::State;
+    match state {
+        State::Running => "running",
+        State::Succeeded => "succeeded",
+        State::Failed => "failed",
+        State::Canceled => "canceled",
+        State::Unspecified => "unknown",
+    }
+}
+
+/// Returns what has started a run.
+pub fn run_trigger(trigger: wire::stack_run::Trigger) -> &'static str {
+    use wire::stack_run::Trigger;
+    match trigger {
+        Trigger::Commit => "new commit",
+        Trigger::Variables => "variables",
+        Trigger::Follow => "follow",
+        Trigger::Sync => "sync",
+        Trigger::Unspecified => "unknown",
+    }
+}
+
+/// Summarizes a source that follows a repository, such as `run 3 failed`. It is empty for any other.
+pub fn source_state(source: &wire::StackSource) -> String {
+    let Some(git) = &source.git else { return String::new() };
+    match git.runs.last() {
+        _ if source.is_suspended => "following is suspended".to_owned(),
+        _ if !git.fetch_error.is_empty() => "cannot fetch".to_owned(),
+        Some(last) if last.state() == wire::stack_run::State::Running => {
+            format!("deploying {}", short_commit(&last.commit))
+        }
+        Some(last) if git.requested_run == 0 => match last.state() {
+            wire::stack_run::State::Succeeded => format!("follows Git at {}", short_commit(&last.commit)),
+            state => format!("run {} {}", last.number, run(state)),
+        },
+        _ => "fetching".to_owned(),
+    }
+}
+
 /// Abbreviates a Git commit, and keeps a suffix such as `-dirty`.
 pub fn short_commit(commit: &str) -> String {
     let digits = commit.bytes().take_while(u8::is_ascii_hexdigit).count();

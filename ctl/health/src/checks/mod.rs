@@ -11,3 +11,4 @@ pub(crate) mod replication;
 pub(crate) mod responses;
 pub(crate) mod routes;
 pub(crate) mod services;
+pub(crate) mod sources;

@@ -4,6 +4,7 @@ mod checks;
 mod incidents;
 mod node_loss;
 mod signals;
+mod sources;
 
 use crate::{Observed, Status};
 use proto::{

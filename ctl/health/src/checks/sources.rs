@@ -1,0 +1,57 @@
+//! The `Sources` check.
+
+use crate::{
+    problem::{Check, Harm, Object, Problem},
+    wording::one_line,
+};
+use docker_core::{times, words::short_commit};
+use proto::wire::{StackSource, stack_run::State};
+
+/// A forge may be down for this long, because nothing changes meanwhile.
+const FETCH_GRACE_MS: i64 = 15 * 60_000;
+
+/// Checks that the stacks that follow a repository have its last commit. Returns `None` without such stacks.
+pub(crate) fn check(sources: &[StackSource], now_ms: i64) -> Option<Check> {
+    let followed: Vec<&StackSource> = sources.iter().filter(|source| source.git.is_some()).collect();
+    let problems: Vec<Problem> = followed.iter().filter_map(|source| problem(source, now_ms)).collect();
+    let summary =
+        format!("{} of {} followed stacks up to date", followed.len() - problems.len(), followed.len());
+    (!followed.is_empty()).then(|| Check::new(summary, problems))
+}
+
+/// Returns whether a stack's releases come from runs, whose problem reports a failure.
+pub(crate) fn is_followed(sources: &[StackSource], stack: &str) -> bool {
+    sources.iter().any(|source| source.stack == stack && source.git.is_some() && !source.is_suspended)
+}
+
+fn problem(source: &StackSource, now_ms: i64) -> Option<Problem> {
+    let (stack, git) = (&source.stack, source.git.as_ref()?);
+    let object = Object::new("source", stack, stack, &format!("stacks/{stack}/source"));
+    let inspect = format!("shoal stack source {stack}");
+    if source.is_suspended {
+        let reason =
+            "new commits are not deployed, because the stack was deployed or rolled back by hand".to_owned();
+        // The user has just done that, and needs no alert.
+        return Some(
+            object
+                .problem(Harm::Risk, reason, &format!("shoal stack sync {stack}"))
+                .advise_command()
+                .alerts_if(false),
+        );
+    }
+    if !git.fetch_error.is_empty() && now_ms - git.failing_since >= FETCH_GRACE_MS {
+        let since = times::ago(git.failing_since, now_ms);
+        let reason =
+            format!("cannot fetch the repository (first failure {since}): {}", one_line(&git.fetch_error));
+        return Some(object.problem(Harm::Risk, reason, &inspect));
+    }
+    let run = git.runs.last().filter(|run| run.state() == State::Failed)?;
+    let lines: Vec<String> = run.error.lines().map(one_line).collect();
+    let reason = format!(
+        "run {} did not deploy commit {}: {}",
+        run.number,
+        short_commit(&run.commit),
+        lines.join(" | ")
+    );
+    Some(object.problem(Harm::Degraded, reason, &inspect))
+}
