@@ -17,8 +17,8 @@ use proto::wire::{
     manager_images_client::ManagerImagesClient, monitoring_client::MonitoringClient,
     node_backups_client::NodeBackupsClient, node_engine_client::NodeEngineClient,
     node_local_client::NodeLocalClient, node_plugins_client::NodePluginsClient,
-    replication_client::ReplicationClient, trust_client::TrustClient,
-    volume_backups_client::VolumeBackupsClient,
+    replication_client::ReplicationClient, stack_sources_client::StackSourcesClient,
+    trust_client::TrustClient, volume_backups_client::VolumeBackupsClient,
 };
 use std::{
     io,
@@ -136,6 +136,11 @@ impl Client {
     /// Returns the client for replicated volumes.
     pub fn replication(&self) -> ReplicationClient<Channel> {
         ReplicationClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client for the repositories, stored files and variables of stacks.
+    pub fn sources(&self) -> StackSourcesClient<Channel> {
+        StackSourcesClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// The calls about who is let into the cluster.

@@ -116,7 +116,7 @@ fn places(tried: &[PathBuf]) -> String {
 pub async fn open(host: &Host) -> Result<Box<dyn Stream>, ConnectError> {
     let broken = |source| ConnectError::Broken { host: host.clone(), source };
     match host {
-        Host::Usual | Host::Unix(_) => first_that_answers(host).await,
+        Host::Usual | Host::Unix(_) | Host::Run(_) => first_that_answers(host).await,
         Host::Tcp { name, port: given, tls } => {
             let connecting = TcpStream::connect((name.as_str(), port(*given, tls.is_some())));
             let stream = connecting.await.map_err(broken)?;

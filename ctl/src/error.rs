@@ -10,7 +10,7 @@ use crate::{
         image::{SaveError, SourceError},
         installer::InstallError,
         port_forward::ListenError,
-        stack::TakeoverError,
+        stack::{RunError, TakeoverError},
         swarm::UpgradeError,
     },
     connect::ConnectError,
@@ -82,6 +82,9 @@ pub enum CliError {
     /// A stack cannot replace its Compose project.
     #[error(transparent)]
     Takeover(#[from] TakeoverError),
+    /// The cluster has not deployed a stack from its source.
+    #[error(transparent)]
+    Run(#[from] RunError),
     /// An image cannot be built.
     #[error(transparent)]
     Build(#[from] BuildError),
@@ -170,6 +173,9 @@ pub enum CliError {
         /// The folder.
         folder: String,
     },
+    /// The operator as whom a run deploys lacks a permission.
+    #[error("{}\nto deploy with more permissions, an admin can repeat 'shoal stack follow' with --user NAME", .0.report())]
+    RunDenied(Box<CliError>),
     /// Nobody knows whether a deployment would change something.
     #[error(transparent)]
     NotCompared(Box<CliError>),

@@ -38,6 +38,8 @@ pub enum Host {
     Cluster(Box<Context>),
     /// At the managers of a cluster, with a user's token.
     Token(TokenLogin),
+    /// At the socket on which the leader serves the cluster to a run of a followed stack.
+    Run(PathBuf),
     /// On another machine, where `shoal` is run by ssh.
     Ssh {
         /// Whom to log in as, if not as ssh has it.
@@ -108,7 +110,7 @@ impl FromStr for Host {
 impl Host {
     /// Returns whether this is a cluster that is accessed as a user, so that node-local RPCs are unavailable.
     pub fn is_cluster(&self) -> bool {
-        matches!(self, Host::Cluster(_) | Host::Token(_))
+        matches!(self, Host::Cluster(_) | Host::Token(_) | Host::Run(_))
     }
 
     /// The same, spoken to by TLS if that is possible there.
@@ -136,7 +138,7 @@ impl Host {
     pub fn sockets(&self) -> Vec<PathBuf> {
         match self {
             Host::Usual => usual_sockets(Path::new(SOCKET), Path::new(DEVELOPMENT)),
-            Host::Unix(path) => vec![path.clone()],
+            Host::Unix(path) | Host::Run(path) => vec![path.clone()],
             Host::Tcp { .. } | Host::Ssh { .. } | Host::Cluster(_) | Host::Token(_) => Vec::new(),
         }
     }
@@ -151,7 +153,7 @@ impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Host::Usual => write!(f, "unix://{SOCKET}"),
-            Host::Unix(path) => write!(f, "unix://{}", path.display()),
+            Host::Unix(path) | Host::Run(path) => write!(f, "unix://{}", path.display()),
             Host::Tcp { name, port: given, tls } => write!(f, "tcp://{name}:{}", port(*given, tls.is_some())),
             Host::Cluster(context) => {
                 write!(f, "{} (context {})", context.addresses().join(" or "), context.name)

@@ -19,6 +19,8 @@ mod docker_plugins;
 pub mod dockerd;
 pub mod error;
 pub mod host;
+#[cfg(feature = "node")]
+pub mod jailed;
 mod node_only;
 pub mod output;
 pub mod parse;
@@ -113,11 +115,14 @@ fn run_with(
         Err(_) if asks_nobody(&cli.command) => {}
         Err(error) => return finish(&session, Err(error)),
     }
-    let command = match cli.command {
-        // The daemon makes a runtime of its own.
-        Command::Daemon(args) => return finish(&session, node_only::daemon(*args)),
-        command => command,
-    };
+    match cli.command {
+        // The daemon has its own runtime.
+        Command::Daemon(args) => finish(&session, node_only::daemon(*args)),
+        command => execute(session, command),
+    }
+}
+
+fn execute(session: Session, command: Command) -> ExitCode {
     // One thread is enough for one conversation, and starts in microseconds.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,

@@ -31,6 +31,7 @@ fn main() -> ExitCode {
             return replicator::main(args, daemon::replicated_volumes);
         }
         Some(command) if command == builder::fetch::HELPER_COMMAND => return builder::fetch::helper_main(),
+        Some(command) if command == builder::fetch::jail::COMMAND => return ctl::jailed::run(),
         _ => {}
     }
     match Path::new(&called).file_name() {

@@ -10,7 +10,7 @@ Summary: Container orchestrator in the style of Docker Swarm
 License: Apache-2.0
 AutoReqProv: no
 Requires: glibc >= %{glibc}, libgcc_s.so.1()(64bit), libseccomp.so.2()(64bit), nftables, iproute, ca-certificates
-Recommends: drbd-utils, e2fsprogs, git-core, restic >= 0.14
+Recommends: drbd-utils, e2fsprogs, git-core, openssh-clients, restic >= 0.14
 
 %description
 Shoal builds images, runs containers and schedules services across a cluster,

@@ -7,6 +7,7 @@
 //! | `api` | gRPC on the unix socket, and the Docker Engine API |
 //! | `metrics` | the Prometheus endpoint |
 //! | `alerts` | evaluation of health for alerts |
+//! | `sources` | deployments from Git repositories and stored files |
 //! | `dashboard` | hosting of the dashboard: connections of edge proxies, logins, and RPCs as the user |
 //! | `registry` | the cluster's registry: the OCI Distribution API |
 //! | `replication` | the courier between the node's replicator and the leader, and a standby's images |
@@ -38,6 +39,7 @@ mod registry;
 mod replication;
 mod repositories;
 mod run;
+mod sources;
 mod systemd;
 mod volume_agent;
 
@@ -51,6 +53,7 @@ pub use machine::hostname;
 pub use manager::recovery::{autolock, backup};
 pub use metrics::metrics_addr;
 pub use run::{DaemonError, run};
+pub use sources::{TextDeployer, TextDeployment};
 pub use worker::replicated_volumes;
 pub use worker::{
     AddressPool, ContainerDefaults, DEVICE_FOLDERS, DiskMarks, DnsDefaults, Ipv4Subnet, Nameserver, Remapping,

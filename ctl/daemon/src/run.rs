@@ -16,7 +16,9 @@ use crate::{
     metrics::{self, MetricsError},
     node::{Node, NodeError, Parts, Services},
     registry::{self, server::ListenError},
-    replication, systemd,
+    replication,
+    sources::{self, TextDeployer, service::SourcesService},
+    systemd,
     volume_agent::VolumeAgent,
 };
 use docker_api::Listener;
@@ -103,18 +105,21 @@ pub enum DaemonError {
     Serve(#[source] tonic::transport::Error),
 }
 
-/// Runs a daemon until `stop` is done. Its containers keep running. `handler` serves the hosted dashboard.
+/// Runs a daemon until `stop` is done. Its containers keep running. `handler` serves the hosted dashboard, and `deployer`
+/// applies stored Compose files.
 pub fn run(
     config: DaemonConfig,
     handler: DashboardHandler,
+    deployer: TextDeployer,
     stop: LocalBoxFuture<'_, ()>,
 ) -> LocalBoxFuture<'_, Result<(), DaemonError>> {
-    Box::pin(run_until(config, handler, stop))
+    Box::pin(run_until(config, handler, deployer, stop))
 }
 
 async fn run_until(
     config: DaemonConfig,
     handler: DashboardHandler,
+    deployer: TextDeployer,
     stop: LocalBoxFuture<'_, ()>,
 ) -> Result<(), DaemonError> {
     aligned_timer::together();
@@ -154,7 +159,9 @@ async fn run_until(
     let ((registry, to_registry), (dashboard, to_dashboard)) = (mpsc::channel(1), mpsc::channel(1));
     let volume_agent = VolumeAgent::new(&config.data_dir);
     let volume_sweeper = tokio::spawn(volume_agent.clone().sweep());
-    let node = Node::new(config.clone(), Arc::new(NodeServices { dashboard: handler.clone(), volume_agent }))
+    let sources = sources::Shared::new(deployer);
+    let services = NodeServices { dashboard: handler.clone(), sources: sources.clone(), volume_agent };
+    let node = Node::new(config.clone(), Arc::new(services))
         .with_api_listeners(tcp_addresses(&docker_listeners, others), metrics_addr)
         .with_builtin(BuiltinConnections { registry, dashboard });
     // The node resumes in the background, so that the socket can report a failure to resume.
@@ -165,6 +172,7 @@ async fn run_until(
     let registry_server = tokio::spawn(registry::server::serve(registry_listener, to_registry, node.clone()));
     let dashboard_server = tokio::spawn(dashboard::serve(to_dashboard, node.clone(), handler));
     let alert_loop = tokio::spawn(alerts::run(node.clone()));
+    let source_loop = tokio::spawn(sources::run(node.clone(), sources));
     let switch = Switch::new(LocalService { node: node.clone(), store });
     let stopping = node.stopping().clone();
     let backend = docker::backend(node.clone(), switch.clone());
@@ -184,6 +192,8 @@ async fn run_until(
     let served = tokio::select! {
         served = &mut api_servers => served,
         () = stop => {
+            // A run that the shutdown interrupts must be repeated, not recorded as failed.
+            source_loop.abort();
             stopping.cancel();
             // A client that follows logs or waits for a leave would block the shutdown forever.
             timeout(DRAIN_TIMEOUT, api_servers).await.unwrap_or(Ok(()))
@@ -193,6 +203,7 @@ async fn run_until(
     supervisor.abort();
     volume_sweeper.abort();
     alert_loop.abort();
+    source_loop.abort();
     for server in metrics_server.into_iter().chain([registry_server, dashboard_server]) {
         server.abort();
     }
@@ -214,6 +225,7 @@ async fn run_until(
 /// The services of the layers above `node`.
 struct NodeServices {
     dashboard: DashboardHandler,
+    sources: Arc<sources::Shared>,
     volume_agent: VolumeAgent,
 }
 
@@ -228,6 +240,7 @@ impl Services for NodeServices {
             .add_service(ManagerImagesService::server(node.clone()))
             .add_service(RelayService::server(node.clone(), self.dashboard.clone()))
             .add_service(BuildsService::for_cluster(node.clone()))
+            .add_service(SourcesService::server(node.clone(), self.sources.clone()))
     }
 
     fn background(&self, node: &Node, parts: &Parts) -> BoxFuture<'static, ()> {

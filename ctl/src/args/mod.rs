@@ -36,6 +36,7 @@ pub mod run;
 pub mod service;
 pub mod stack;
 pub mod stack_backups;
+pub mod stack_sources;
 pub mod status;
 pub mod swarm;
 pub mod system;

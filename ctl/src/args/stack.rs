@@ -4,9 +4,12 @@ use super::{
     list::{ListArgs, TaskListArgs, filter_keys},
     service::{LogsArgs, WaitArgs},
     stack_backups::{RestoreArgs, SnapshotArgs, SnapshotsArgs},
+    stack_sources::{EnvCommand, FollowArgs, SourceArgs, SyncArgs, UnfollowArgs},
 };
 use crate::builds::ProgressMode;
 use clap::{Args, Subcommand};
+use proto::model::variables::Variables;
+use std::{path::PathBuf, sync::Arc};
 
 /// Subcommands.
 #[derive(Debug, Subcommand)]
@@ -18,6 +21,17 @@ pub enum StackCommand {
     Diff(DiffArgs),
     /// Print the merged and interpolated Compose configuration
     Config(ConfigArgs),
+    /// Deploy a stack from a Git repository, now and after each push
+    Follow(Box<FollowArgs>),
+    /// Deploy the head of a stack's repository now, and resume following
+    Sync(SyncArgs),
+    /// Stop following a repository; the stack keeps running
+    Unfollow(UnfollowArgs),
+    /// Show the repository of a stack, its runs, and the output of the last one
+    Source(SourceArgs),
+    /// Manage the variables that the cluster stores for a stack
+    #[command(subcommand)]
+    Env(EnvCommand),
     /// List stacks
     #[command(visible_alias = "list")]
     Ls(LsArgs),
@@ -71,6 +85,20 @@ pub struct ProjectArgs {
     /// Base directory for relative paths in the Compose files [default: the directory of the first file]
     #[arg(long, value_name = "DIR")]
     pub project_directory: Option<String>,
+    /// Set in a run of a followed stack.
+    #[arg(skip)]
+    pub run: Option<Arc<RunInput>>,
+}
+
+/// What a run gets from the leader, in place of the environment and of `git`.
+#[derive(Debug)]
+pub struct RunInput {
+    /// The commit of the checkout.
+    pub commit: String,
+    /// The stack's variables.
+    pub variables: Variables,
+    /// The absolute paths of all files of the checkout.
+    pub tracked: Vec<PathBuf>,
 }
 
 /// Options that select the services to build.

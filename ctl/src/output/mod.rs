@@ -53,6 +53,7 @@ pub mod sizes;
 pub mod stack_changes;
 pub mod stack_progress;
 pub mod stack_snapshots;
+pub mod stack_source;
 pub mod stack_verdict;
 pub mod stacks;
 pub mod start_first;

@@ -6,7 +6,7 @@ use proto::wire::{
     cluster_images_client::ClusterImagesClient, containers_client::ContainersClient,
     control_client::ControlClient, ingress_client::IngressClient, inventory_client::InventoryClient,
     log_search_client::LogSearchClient, monitoring_client::MonitoringClient,
-    volume_backups_client::VolumeBackupsClient, *,
+    stack_sources_client::StackSourcesClient, volume_backups_client::VolumeBackupsClient, *,
 };
 use std::error::Error;
 use tokio_stream::wrappers::ReceiverStream;
@@ -92,6 +92,13 @@ rpcs! {
     MonitoringClient {
         get_health_signals(GetHealthSignalsRequest) -> HealthSignals;
         get_load_history(LoadHistoryRequest) -> LoadHistory;
+    }
+    StackSourcesClient {
+        edit_stack(EditStackRequest) -> EditStackResponse;
+        follow_stack(FollowStackRequest) -> StackSource;
+        get_stack_source(GetStackSourceRequest) -> StackSource;
+        sync_stack(SyncStackRequest) -> StackSource;
+        unfollow_stack(StackSourceName) -> StackSource;
     }
     VolumeBackupsClient {
         list_volume_backups(ListVolumeBackupsRequest) -> ListVolumeBackupsResponse;

@@ -39,7 +39,9 @@ impl Caller {
     pub fn may_open(&self, page: &Page) -> bool {
         match page {
             Page::Users | Page::Audit => self.is_admin(),
-            Page::Deploy | Page::Builds | Page::Task(_, TaskTab::Terminal) => self.is_operator(),
+            Page::Deploy | Page::Follow | Page::Builds | Page::Task(_, TaskTab::Terminal) => {
+                self.is_operator()
+            }
             Page::Events => self.stacks.is_empty(),
             _ => true,
         }

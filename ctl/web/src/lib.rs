@@ -7,7 +7,6 @@ mod actions;
 mod api;
 mod auth;
 mod caller;
-pub mod compose;
 #[cfg(test)]
 mod fixtures;
 mod http;
@@ -37,8 +36,6 @@ use std::{
 /// The parts of the CLI that the dashboard reuses.
 #[derive(Clone)]
 pub struct Cli {
-    /// Applies pasted stacks.
-    pub compose: Arc<dyn compose::Compose>,
     /// Describes the cluster.
     pub wording: Arc<dyn wording::Wording>,
 }

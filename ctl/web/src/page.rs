@@ -15,7 +15,9 @@ pub enum Page {
     Stacks,
     Stack(String),
     StackLogs(String),
+    StackSource(String),
     Deploy,
+    Follow,
     Jobs,
     Nodes,
     Node(String),
@@ -83,12 +85,13 @@ impl TaskTab {
 }
 
 /// Each page without an object, with its path and title.
-static FIXED: [(Page, &str, &str); 18] = [
+static FIXED: [(Page, &str, &str); 19] = [
     (Page::Overview, "", "Overview"),
     (Page::Alerts, "alerts", "Alerts"),
     (Page::Services, "services", "Services"),
     (Page::Stacks, "stacks", "Stacks"),
     (Page::Deploy, "deploy", "Deploy a stack"),
+    (Page::Follow, "follow", "Deploy from Git"),
     (Page::Jobs, "jobs", "Jobs"),
     (Page::Nodes, "nodes", "Nodes"),
     (Page::Routes, "routes", "Routes"),
@@ -118,6 +121,7 @@ impl Page {
             ("tasks", _) => Some(Self::Task(name, at_path(&TaskTab::ALL, tab)?)),
             ("stacks", "") => Some(Self::Stack(name)),
             ("stacks", "/logs") => Some(Self::StackLogs(name)),
+            ("stacks", "/source") => Some(Self::StackSource(name)),
             ("routes", _) => Some(Self::Route(name, at_path(&RouteTab::ALL, tab)?)),
             ("nodes", "") => Some(Self::Node(name)),
             _ => None,
@@ -130,6 +134,7 @@ impl Page {
             Self::Task(id, tab) => ("tasks", id, path_of(&TaskTab::ALL, tab)),
             Self::Stack(name) => ("stacks", name, ""),
             Self::StackLogs(name) => ("stacks", name, "/logs"),
+            Self::StackSource(name) => ("stacks", name, "/source"),
             Self::Route(host, tab) => ("routes", host, path_of(&RouteTab::ALL, tab)),
             Self::Node(id) => ("nodes", id, ""),
             Self::Overview => return "./".to_owned(),
@@ -140,7 +145,11 @@ impl Page {
 
     pub fn title(&self) -> &str {
         match self {
-            Self::Service(name, _) | Self::Stack(name) | Self::StackLogs(name) | Self::Route(name, _) => name,
+            Self::Service(name, _)
+            | Self::Stack(name)
+            | Self::StackLogs(name)
+            | Self::StackSource(name)
+            | Self::Route(name, _) => name,
             Self::Task(..) => "Task",
             Self::Node(_) => "Node",
             fixed => FIXED.iter().find(|(page, ..)| page == fixed).map_or("", |(.., title)| title),
@@ -151,7 +160,9 @@ impl Page {
     pub fn section(&self) -> Self {
         match self {
             Self::Service(..) | Self::Task(..) => Self::Services,
-            Self::Stack(_) | Self::StackLogs(_) | Self::Deploy => Self::Stacks,
+            Self::Stack(_) | Self::StackLogs(_) | Self::StackSource(_) | Self::Deploy | Self::Follow => {
+                Self::Stacks
+            }
             Self::Route(..) => Self::Routes,
             Self::Node(_) => Self::Nodes,
             other => other.clone(),

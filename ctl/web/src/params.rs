@@ -17,6 +17,11 @@ impl Params {
         self.0.get(name).map_or("", String::as_str)
     }
 
+    /// Returns the rest of each name that has a prefix.
+    pub fn names_after(&self, prefix: &str) -> Vec<String> {
+        self.0.keys().filter_map(|name| name.strip_prefix(prefix)).map(str::to_owned).collect()
+    }
+
     /// Parses an optional unsigned number.
     pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Status> {
         let invalid =

@@ -7,12 +7,16 @@ use crate::node::Node;
 use manager::caller::{Caller, CallerKind};
 use manager_core::{
     authz::{self, Proof},
+    sources,
     state::State,
 };
 use pki::ApiToken;
 use proto::{
     model::TokenDigest,
-    wire::{LoginCode, dashboard_login_client::DashboardLoginClient},
+    wire::{
+        LoginCode, StackSourceName, dashboard_login_client::DashboardLoginClient,
+        stack_sources_client::StackSourcesClient,
+    },
 };
 use std::net::IpAddr;
 use tonic::{Code, Status, transport::Channel};
@@ -65,6 +69,17 @@ impl DashboardAccess {
     pub fn channel(&self, credential: &str, client: IpAddr) -> Result<Channel, Status> {
         let user = caller(CallerKind::Person(Proof::Token(digest(credential)?)), client);
         Ok(self.node.manager_channel(user))
+    }
+
+    /// Advances the poll of the repository whose webhook has this secret.
+    pub async fn notify_push(&self, secret: &str, client: IpAddr) -> Result<(), Status> {
+        let manager = self.node.serving_manager()?;
+        manager.network_gate().count(&caller(CallerKind::Stranger, client))?;
+        let stack = sources::stack_of_webhook(&manager.store().latest(), secret).map(ToString::to_string);
+        let stack =
+            stack.ok_or_else(|| Status::not_found("no stack has this webhook: see `shoal stack source`"))?;
+        let mut leader = StackSourcesClient::new(self.node.manager_channel(Caller::LOCAL));
+        leader.poll_stack(StackSourceName { stack }).await.map(drop)
     }
 
     /// Returns the credential if the token belongs to a user. Local state suffices, because the leader checks every RPC.

@@ -9,7 +9,7 @@ use manager::{
     caller::{Caller, CallerKind},
 };
 use std::{convert::Infallible, future::ready, sync::Arc};
-use tokio::io::{DuplexStream, duplex};
+use tokio::io::{AsyncRead, AsyncWrite, duplex};
 use tonic::{
     Status,
     body::Body,
@@ -31,30 +31,35 @@ impl Node {
         let node = self.clone();
         let connector = tower::service_fn(move |_: Uri| {
             let (stream, served) = duplex(BUFFER_BYTES);
-            tokio::spawn(serve_as(caller, served, node.clone()));
+            tokio::spawn(node.clone().serve_as(caller, served));
             ready(Ok::<_, Infallible>(TokioIo::new(stream)))
         });
         Endpoint::from_static("http://manager").connect_with_connector_lazy(connector)
     }
-}
 
-async fn serve_as(caller: Caller, stream: DuplexStream, node: Node) {
-    let service = service_fn(move |request: Request<Incoming>| {
-        let request = request.map(Body::new);
-        let call = node.serving_manager().map(|manager| match caller.kind {
-            CallerKind::Local => manager.gate().call_as(caller, request),
-            _ => manager.network_gate().call_as(caller, request),
+    /// Serves the RPCs of one HTTP/2 connection as `caller`.
+    pub(crate) async fn serve_as(
+        self,
+        caller: Caller,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    ) {
+        let service = service_fn(move |request: Request<Incoming>| {
+            let request = request.map(Body::new);
+            let call = self.serving_manager().map(|manager| match caller.kind {
+                CallerKind::Local => manager.gate().call_as(caller, request),
+                _ => manager.network_gate().call_as(caller, request),
+            });
+            async move {
+                Ok::<_, Infallible>(match call {
+                    Ok(call) => call.await,
+                    Err(status) => status.into_http(),
+                })
+            }
         });
-        async move {
-            Ok::<_, Infallible>(match call {
-                Ok(call) => call.await,
-                Err(status) => status.into_http(),
-            })
+        let connection =
+            http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service);
+        if let Err(error) = connection.await {
+            debug!(%error, "an in-process channel failed");
         }
-    });
-    let connection =
-        http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service);
-    if let Err(error) = connection.await {
-        debug!(%error, "an in-process channel failed");
     }
 }

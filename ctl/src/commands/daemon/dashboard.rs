@@ -30,6 +30,10 @@ impl web::Hosting for Hosted {
         Box::pin(self.0.redeem(code, client))
     }
 
+    fn notify_push<'a>(&'a self, secret: &'a str, client: IpAddr) -> BoxFuture<'a, Result<(), Status>> {
+        Box::pin(self.0.notify_push(secret, client))
+    }
+
     fn channel(&self, credential: &str, client: IpAddr) -> Result<Channel, Status> {
         self.0.channel(credential, client)
     }

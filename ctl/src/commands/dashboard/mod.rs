@@ -2,7 +2,7 @@
 
 mod browser;
 
-use super::{Session, stack::PastedStacks, wording::CliWording};
+use super::{Session, wording::CliWording};
 use crate::{
     args::dashboard::DashboardArgs,
     client::{self, Client},
@@ -29,7 +29,7 @@ use tonic::{Code, Status, transport::Channel};
 
 /// Returns the parts of the CLI that the dashboard reuses.
 pub fn cli() -> web::Cli {
-    web::Cli { compose: Arc::new(PastedStacks), wording: Arc::new(CliWording) }
+    web::Cli { wording: Arc::new(CliWording) }
 }
 
 /// Serves the dashboard until the process is interrupted.

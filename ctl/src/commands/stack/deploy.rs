@@ -82,7 +82,8 @@ async fn apply(
     let replaced =
         if args.replace_containers { find_project(&client, &read.stack).await? } else { Vec::new() };
     request.replaced_containers = replaced.iter().map(|container| container.id.clone()).collect();
-    request.release = Some(release::options(&client, &args.release, &read.checkout.directory).await?);
+    request.release = Some(release::options(&client, &args.release, &read).await?);
+    request.text = read.text_of_run();
     request.ttl_ms = args.ttl;
     let options = args.ttl.map(|_| STACK_TTL).into_iter().chain(args.snapshot.then_some(STACK_SNAPSHOTS));
     cluster_support::require(&client, &Vec::from_iter(options)).await?;

@@ -2,6 +2,7 @@
 
 use crate::error::CliError;
 use compose::{Files, KeyPath, Report, SourceLocation, text};
+use proto::model::variables::Variables;
 use std::{cell::RefCell, collections::HashMap, io, path::Path};
 
 /// The file name that stands for standard input.
@@ -14,10 +15,27 @@ const DEFAULT_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose
 pub struct Disk {
     /// The results of reading pipes, which can be read only once.
     streams: RefCell<HashMap<String, io::Result<Vec<u8>>>>,
+    /// The path and the text of a file that is not on the disk.
+    substitute: Option<(String, String)>,
+}
+
+impl Disk {
+    /// Lets a stack's variables stand in for a missing `.env`, which repositories rarely track. Builds do not see the file.
+    pub fn with_env_file(directory: &str, variables: &Variables) -> Self {
+        let path = compose::join(directory, ".env");
+        let is_needed = !variables.0.is_empty() && !Path::new(&path).exists();
+        Self {
+            substitute: is_needed.then(|| (path, compose::format_env_file(&variables.0))),
+            ..Self::default()
+        }
+    }
 }
 
 impl Files for Disk {
     fn read(&self, path: &str) -> io::Result<Vec<u8>> {
+        if let Some((_, text)) = self.substitute.as_ref().filter(|(own, _)| own == path) {
+            return Ok(text.clone().into_bytes());
+        }
         if path != STDIN && Path::new(path).is_file() {
             return text::read_bytes(path);
         }
@@ -39,6 +57,7 @@ pub fn absolute(working_dir: &str, path: &str) -> String {
 pub fn select(
     working_dir: &str,
     project_dir: &str,
+    searches_parents: bool,
     variable: &dyn Fn(&str) -> Option<String>,
     report: &Report,
 ) -> Result<Vec<String>, CliError> {
@@ -49,7 +68,8 @@ pub fn select(
     if !listed.is_empty() {
         return Ok(listed);
     }
-    let mut directories = [Path::new(working_dir)].into_iter().chain(Path::new(project_dir).ancestors());
+    let parents = Path::new(project_dir).ancestors().filter(|_| searches_parents);
+    let mut directories = [Path::new(working_dir)].into_iter().chain(parents);
     let found = directories.find_map(|directory| defaults(&directory.to_string_lossy(), report));
     found.ok_or_else(|| CliError::NoComposeFile { folder: project_dir.to_owned() })
 }

@@ -1,5 +1,6 @@
 //! The Git commit and the tracked files of a project.
 
+use crate::args::stack::RunInput;
 use std::{
     ffi::OsStr,
     io,
@@ -28,6 +29,11 @@ pub async fn tracked_files(directory: &Path) -> io::Result<Option<Vec<PathBuf>>>
     let listed = output(directory, &["ls-files", "-z", "--recurse-submodules"]).await?;
     let names = listed.split(|byte| *byte == 0).filter(|name| !name.is_empty());
     Ok(Some(names.map(|name| PathBuf::from(OsStr::from_bytes(name))).collect()))
+}
+
+/// Like [`tracked_files`], for a run. Its checkout has only tracked files.
+pub fn tracked_in_run(run: &RunInput, directory: &Path) -> Vec<PathBuf> {
+    run.tracked.iter().filter_map(|path| Some(path.strip_prefix(directory).ok()?.to_owned())).collect()
 }
 
 fn is_in_repository(directory: &Path) -> bool {

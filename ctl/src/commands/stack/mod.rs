@@ -7,7 +7,9 @@ mod config;
 mod converge;
 mod deploy;
 mod diff;
+mod env;
 mod files;
+mod follow;
 mod git;
 mod history;
 mod image_ports;
@@ -16,6 +18,7 @@ mod left_over;
 mod logs;
 mod ls;
 mod moved_tags;
+#[cfg(feature = "node")]
 mod pasted;
 mod project;
 mod project_files;
@@ -26,10 +29,13 @@ mod rm;
 mod rm_volumes;
 mod rollback;
 mod services;
+mod source;
 mod takeover;
 mod unprotected;
 
-pub use pasted::PastedStacks;
+pub use follow::RunError;
+#[cfg(feature = "node")]
+pub use pasted::text_deployer;
 pub use takeover::TakeoverError;
 
 use super::{Session, task_list};
@@ -41,6 +47,11 @@ pub async fn run(session: &Session, command: StackCommand) -> Result<(), CliErro
         StackCommand::Deploy(args) => deploy::run(session, *args).await,
         StackCommand::Diff(args) => diff::run(session, args).await,
         StackCommand::Config(args) => config::run(session, &args),
+        StackCommand::Follow(args) => follow::follow(session, *args).await,
+        StackCommand::Sync(args) => follow::sync(session, args).await,
+        StackCommand::Unfollow(args) => follow::unfollow(session, args).await,
+        StackCommand::Source(args) => source::run(session, args).await,
+        StackCommand::Env(command) => env::run(session, command).await,
         StackCommand::Ls(args) => ls::run(session, args).await,
         StackCommand::Ps(args) => ps::run(session, args).await,
         StackCommand::Services(args) => services::run(session, args).await,

@@ -5,7 +5,7 @@ use super::{
     files::{self, Disk, STDIN},
 };
 use crate::{
-    args::stack::ProjectArgs,
+    args::stack::{ProjectArgs, RunInput},
     client::Client,
     commands::{cluster_support, payload::content},
     error::{CliError, ComposeErrors},
@@ -18,10 +18,15 @@ use compose::{Loaded, Report, Source};
 use proto::{
     content_digest::{Algorithm, ContentDigest},
     convert::check_stack_size,
-    model::cluster::{FOLLOWERS_LEVEL, STORAGE_LEVEL, VOLUMES_LEVEL},
-    wire::{ApplyStackRequest, Content, GetClusterRequest, ListNetworksRequest, ServiceSpec, StackSpec},
+    model::{
+        cluster::{FOLLOWERS_LEVEL, STORAGE_LEVEL, VOLUMES_LEVEL},
+        variables::STORED_BYTES_MAX,
+    },
+    wire::{
+        ApplyStackRequest, Content, GetClusterRequest, ListNetworksRequest, ServiceSpec, StackSpec, StackText,
+    },
 };
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 use tonic::{Code, Status};
 
 /// A project with the name of its stack.
@@ -34,6 +39,8 @@ pub struct Read {
     pub report: Report,
     /// The location of the project on this machine.
     pub checkout: Checkout,
+    /// Set in a run of a followed stack.
+    pub run: Option<Arc<RunInput>>,
 }
 
 /// Reads the project. What is not honoured is told on the way.
@@ -47,12 +54,24 @@ pub fn read_with(args: &ProjectArgs, stack: Option<&str>, keeps_variables: bool)
     let here = here.to_string_lossy().into_owned();
     let directory = args.project_directory.as_ref().map(|directory| compose::join(&here, directory));
     let start = directory.as_deref().unwrap_or(&here);
-    let env_files = env_files(args, &here);
-    let environment = |name: &str| match (name, stack) {
-        ("COMPOSE_PROJECT_NAME", Some(stack)) => Some(stack.to_owned()),
-        _ => std::env::var(name).ok(),
+    let run = args.run.clone();
+    let environment = |name: &str| match (name, stack, &args.run) {
+        ("COMPOSE_PROJECT_NAME", Some(stack), _) => Some(stack.to_owned()),
+        ("PWD", _, Some(_)) => Some(here.clone()),
+        (_, _, Some(run)) => run.variables.0.get(name).cloned(),
+        (_, _, None) => std::env::var(name).ok(),
     };
-    let (report, disk) = (Report::default(), Disk::default());
+    let env_files = env_files(args, &here, &environment("COMPOSE_ENV_FILES").unwrap_or_default());
+    let (report, disk) = match &run {
+        Some(run) => {
+            let first = args.files.first().map(|file| compose::join(&files::absolute(&here, file), ".."));
+            (
+                Report::requiring_variables(),
+                Disk::with_env_file(first.as_ref().unwrap_or(&here), &run.variables),
+            )
+        }
+        None => (Report::default(), Disk::default()),
+    };
     let source = Source {
         paths: &[],
         directory: Some(start),
@@ -67,7 +86,8 @@ pub fn read_with(args: &ProjectArgs, stack: Option<&str>, keeps_variables: bool)
         // Diagnostics are discarded here, because the same files are read again below.
         let variables = compose::project_variables(&source, &Report::default());
         let variable = |name: &str| environment(name).or_else(|| variables.get(name).cloned());
-        paths = files::select(&here, start, &variable, &report)?;
+        // A run that fell back on the file of a parent directory would prune the stack.
+        paths = files::select(&here, start, run.is_none(), &variable, &report)?;
         // The `.env` of the working directory still applies if the selected files are in another directory.
         let is_elsewhere =
             |path: &String| path != STDIN && Path::new(path).parent() != Some(Path::new(&here));
@@ -84,8 +104,8 @@ pub fn read_with(args: &ProjectArgs, stack: Option<&str>, keeps_variables: bool)
         stack.map(str::to_owned).or_else(|| Some(loaded.as_ref()?.project.name.as_ref()?.value.clone()));
     let checkout = checkout(directory, &paths);
     match (loaded, stack) {
-        (Some(loaded), Some(stack)) => Ok(Read { loaded, stack, report, checkout }),
-        (Some(loaded), None) => Ok(Read { loaded, stack: String::new(), report, checkout }),
+        (Some(loaded), Some(stack)) => Ok(Read { loaded, stack, report, checkout, run }),
+        (Some(loaded), None) => Ok(Read { loaded, stack: String::new(), report, checkout, run }),
         (None, _) => Err(ComposeErrors(report.errors()).into()),
     }
 }
@@ -103,9 +123,8 @@ fn checkout(directory: Option<&str>, paths: &[String]) -> Checkout {
     }
 }
 
-/// The env files that replace `.env`: those of `--env-file`, or else of `COMPOSE_ENV_FILES`.
-fn env_files(args: &ProjectArgs, working_dir: &str) -> Vec<String> {
-    let listed = std::env::var("COMPOSE_ENV_FILES").unwrap_or_default();
+/// The env files that replace `.env`: those of `--env-file`, or else those `listed` in `COMPOSE_ENV_FILES`.
+fn env_files(args: &ProjectArgs, working_dir: &str, listed: &str) -> Vec<String> {
     let mut paths: Vec<&str> = args.env_files.iter().map(String::as_str).collect();
     if paths.is_empty() {
         paths.extend(listed.split(',').filter(|path| !path.is_empty()));
@@ -114,6 +133,18 @@ fn env_files(args: &ProjectArgs, working_dir: &str) -> Vec<String> {
 }
 
 impl Read {
+    /// In a run, returns the Compose files for the dashboard to show, unless they are too large.
+    pub fn text_of_run(&self) -> Option<StackText> {
+        let paths = self.run.as_ref().map(|_| self.checkout.compose_files.keys())?;
+        let is_single = paths.len() == 1;
+        let document = |path: &String| {
+            let (name, text) = (Path::new(path).file_name()?.to_str()?, compose::text::read(path).ok()?);
+            Some(if is_single { text } else { format!("--- # {name}\n{}\n", text.trim_end()) })
+        };
+        let text: String = paths.map(document).collect::<Option<_>>()?;
+        (text.len() <= STORED_BYTES_MAX).then(|| StackText { text, ..Default::default() })
+    }
+
     /// Rejects the keys that need a higher feature level than the cluster has.
     pub async fn require_support(&self, client: &Client, spec: &StackSpec) -> Result<(), CliError> {
         for (policies, level) in [
@@ -136,7 +167,14 @@ impl Read {
 
     /// Returns the error for a failed `ApplyStack` RPC, with positions in the Compose files.
     pub fn rejection(&self, status: Status) -> CliError {
-        CliError::cluster(stack::locate_rejection(status, &self.loaded.project, &self.stack, &self.report))
+        let is_denied_run = self.run.is_some() && status.code() == Code::PermissionDenied;
+        let error = CliError::cluster(stack::locate_rejection(
+            status,
+            &self.loaded.project,
+            &self.stack,
+            &self.report,
+        ));
+        if is_denied_run { CliError::RunDenied(Box::new(error)) } else { error }
     }
 
     /// Marks the one-shot services, and adjusts the spec to the deployed networks and services. Returns the warnings.

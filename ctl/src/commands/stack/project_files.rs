@@ -53,7 +53,9 @@ pub async fn plan(
         Err(status) if status.code() == Code::Unimplemented => {}
         Err(status) => return Err(CliError::cluster(status)),
     }
-    if !survey.data_paths().is_empty() {
+    if let Some(run) = &read.run {
+        survey.tracked = Some(git::tracked_in_run(run, Path::new(&read.checkout.directory)));
+    } else if !survey.data_paths().is_empty() {
         match git::tracked_files(Path::new(&read.checkout.directory)).await {
             Ok(tracked) => survey.tracked = tracked,
             Err(error) => session.printer.note(&format!(

@@ -1,6 +1,6 @@
 //! The release of a deployment: its options, and its state on the managers.
 
-use super::{Session, git};
+use super::{Session, git, project::Read};
 use crate::{
     args::stack::ReleaseArgs,
     client::Client,
@@ -22,12 +22,8 @@ use tonic::{Code, Status};
 
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 
-/// Returns the options for the release of the project in `directory`.
-pub async fn options(
-    client: &Client,
-    args: &ReleaseArgs,
-    directory: &str,
-) -> Result<ReleaseOptions, CliError> {
+/// Returns the options for the release of a project.
+pub async fn options(client: &Client, args: &ReleaseArgs, read: &Read) -> Result<ReleaseOptions, CliError> {
     let flags = [
         ("--message", args.message.is_some()),
         ("--rollback-on-failure", args.rollback_on_failure),
@@ -36,9 +32,13 @@ pub async fn options(
     if let Some((flag, _)) = flags.into_iter().find(|(_, is_set)| *is_set) {
         require_support(client, flag).await?;
     }
+    let commit = match &read.run {
+        Some(run) => run.commit.clone(),
+        None => git::commit(Path::new(&read.checkout.directory)).await.unwrap_or_default(),
+    };
     Ok(ReleaseOptions {
         message: args.message.clone().unwrap_or_default(),
-        commit: git::commit(Path::new(directory)).await.unwrap_or_default(),
+        commit,
         rollback_on_failure: args.rollback_on_failure,
         cancel_running: args.cancel_running,
         snapshot: String::new(),

@@ -35,7 +35,8 @@ pub async fn run(session: &Session, args: RmArgs) -> Result<(), CliError> {
         }
         removed.push(answer);
     }
-    for stack in removed.iter().filter(|_| !args.detach) {
+    // A stack that had only a source has no ID.
+    for stack in removed.iter().filter(|stack| !args.detach && !stack.id.is_empty()) {
         let mut looks = 0;
         loop {
             match client.control().get_stack(GetStackRequest { stack: stack.id.clone() }).await {

@@ -6,8 +6,8 @@ use proto::wire::{
     Availability, ControlRolloutRequest, GetNodeRequest, GetServiceRequest, ListReleasesRequest, PayloadKind,
     RemoveClusterImageRequest, RemoveNetworkRequest, RemoveNodeRequest, RemovePayloadRequest,
     RemoveServiceRequest, RemoveStackRequest, RemoveUserRequest, RollbackServiceRequest,
-    RollbackStackRequest, Service, ServiceSpec, StartJobRequest, UpdateNodeRequest, UpdateServiceRequest,
-    control_rollout_request::Action as Rollout, service_spec::Mode,
+    RollbackStackRequest, Service, ServiceSpec, StackSourceName, StartJobRequest, SyncStackRequest,
+    UpdateNodeRequest, UpdateServiceRequest, control_rollout_request::Action as Rollout, service_spec::Mode,
 };
 use tonic::{Code, Status};
 
@@ -40,6 +40,10 @@ async fn attempt(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
             api.rollback_service(request).await.map(drop)
         }
         Kind::RollBackStack => roll_back_stack(api, action).await,
+        Kind::SyncStack => {
+            api.sync_stack(SyncStackRequest { stack: target, overwrite_project_files: false }).await.map(drop)
+        }
+        Kind::UnfollowStack => api.unfollow_stack(StackSourceName { stack: target }).await.map(drop),
         Kind::Promote => control_rollout(api, action, Rollout::Promote).await,
         Kind::Resume => control_rollout(api, action, Rollout::Resume).await,
         Kind::StartJob => api.start_job(StartJobRequest { service: target }).await.map(drop),

@@ -6,6 +6,8 @@ pub enum Kind {
     Restart,
     RollBack,
     RollBackStack,
+    SyncStack,
+    UnfollowStack,
     Promote,
     Resume,
     StartJob,
@@ -80,6 +82,22 @@ pub const ENTRIES: &[Entry] = &[
         effect: "Restores the services of that release, and removes those that were added since. No step runs again, \
                  and no data in volumes changes: migrations are not undone.",
         is_destructive: false,
+    },
+    Entry {
+        kind: Kind::SyncStack,
+        slug: "sync-stack",
+        label: "Sync",
+        command: "stack sync",
+        effect: "Deploys the head of the repository, updates images whose tags have moved, and resumes following.",
+        is_destructive: false,
+    },
+    Entry {
+        kind: Kind::UnfollowStack,
+        slug: "unfollow-stack",
+        label: "Unfollow",
+        command: "stack unfollow",
+        effect: "Stops deploying new commits, and deletes the credentials and the webhook. Services and variables stay.",
+        is_destructive: true,
     },
     Entry {
         kind: Kind::Promote,
@@ -178,7 +196,7 @@ pub const ENTRIES: &[Entry] = &[
         slug: "remove-stack",
         label: "Remove",
         command: "stack rm",
-        effect: "Deletes the stack's services, networks, secrets and configs. This cannot be undone.",
+        effect: "Deletes the stack's services, networks, secrets, configs, source and variables. This cannot be undone.",
         is_destructive: true,
     },
     Entry {

@@ -175,7 +175,7 @@ pub async fn submit(api: &Api, mut action: Action, form: &Params) -> Result<Resp
     let warnings = apply::run(api, &action).await?;
     let is_running = matches!(
         action.kind,
-        Kind::SnapshotStack | Kind::RestoreStack | Kind::UndoRestore | Kind::RestoreVolume
+        Kind::SnapshotStack | Kind::RestoreStack | Kind::UndoRestore | Kind::RestoreVolume | Kind::SyncStack
     );
     let outcome = html! { p { (ui::Tone::Good.badge(if is_running { "Started" } else { "Applied" })) " " code { (action.command()) } } };
     Ok(match action.kind {

@@ -45,6 +45,9 @@ pub trait Hosting: Send + Sync + 'static {
     /// Exchanges the one-time code of a login link for a credential.
     fn redeem<'a>(&'a self, code: &'a str, client: IpAddr) -> BoxFuture<'a, Result<String, Status>>;
 
+    /// Advances the poll of the repository whose webhook has this secret.
+    fn notify_push<'a>(&'a self, secret: &'a str, client: IpAddr) -> BoxFuture<'a, Result<(), Status>>;
+
     /// Returns a channel whose RPCs run as the credential's user.
     fn channel(&self, credential: &str, client: IpAddr) -> Result<Channel, Status>;
 }
@@ -82,6 +85,14 @@ impl Mode {
         };
         let claims = Claims { credential, expires_at: now_ms() + SESSION_SECONDS * 1000 };
         Ok(self.set_cookie(&cookie::seal(&self.key(), random()?, &claims), SESSION_SECONDS))
+    }
+
+    /// Handles a forge's webhook, whose secret is its only credential.
+    pub async fn notify_push(&self, secret: &str, headers: &HeaderMap) -> Result<(), Status> {
+        match self {
+            Self::Hosted(hosting) => hosting.notify_push(secret, client(headers)).await,
+            Self::Local(_) => Err(Status::not_found("only the hosted dashboard receives webhooks")),
+        }
     }
 
     /// Returns the session of a request with a valid cookie.

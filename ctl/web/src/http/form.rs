@@ -3,6 +3,7 @@
 use crate::params::Params;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use proto::model::variables::STORED_BYTES_MAX;
 use std::time::Duration;
 use tonic::Status;
 
@@ -15,7 +16,7 @@ pub struct Limits {
 pub const LOGIN: Limits = Limits { bytes_max: 8 << 10, timeout: Duration::from_secs(5) };
 pub const ACTION: Limits = Limits { bytes_max: 8 << 10, timeout: Duration::from_secs(30) };
 /// A pasted stack has two texts, which percent-encoding can triple.
-pub const PASTE: Limits = Limits { bytes_max: 8 * crate::compose::PASTE_BYTES_MAX, ..ACTION };
+pub const PASTE: Limits = Limits { bytes_max: 8 * STORED_BYTES_MAX, ..ACTION };
 
 pub async fn read(body: &mut Incoming, limits: Limits) -> Result<Params, Status> {
     let Limits { bytes_max, timeout } = limits;

@@ -26,6 +26,15 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(4);
 const HSTS: &str = "max-age=31536000";
 
 pub async fn handle(server: Server, mut request: Request) -> hyper::Response<Body> {
+    // A forge sends no `Origin`. The body is ignored, so every forge's format works.
+    if let Some(secret) =
+        request.uri().path().strip_prefix("/hooks/").filter(|_| request.method() == Method::POST)
+    {
+        return match server.mode.notify_push(secret, request.headers()).await {
+            Ok(()) => Response::empty(StatusCode::NO_CONTENT).0,
+            Err(error) => Response::bytes(TEXT, api::describe(&error).to_owned()).failed(&error).0,
+        };
+    }
     if let Err(reason) = guard::check(server.mode.host(), request.method(), request.headers()) {
         return Response::bytes(TEXT, reason).status(StatusCode::FORBIDDEN).0;
     }
@@ -65,30 +74,29 @@ async fn route(server: &Server, request: &mut Request) -> Result<Response, Statu
     let authenticated = mode.session(request.headers()).zip(uri.path().strip_prefix(mode.base()));
     let (session, path) = authenticated.ok_or_else(|| Status::unauthenticated("no session"))?;
     if is_post {
-        post(server, &session, path, &params, request).await
+        post(&session, path, &params, request).await
     } else {
         get(server, session, path, params, request).await
     }
 }
 
 async fn post(
-    server: &Server,
     session: &Session,
     path: &str,
     params: &Params,
     request: &mut Request,
 ) -> Result<Response, Status> {
-    let (compose, body) = (&*server.cli.compose, request.body_mut());
+    let body = request.body_mut();
     match path.split_once('/').unwrap_or((path, "")) {
         ("logout", "") => Ok(Response::redirect(login::PATH).header("set-cookie", &session.log_out())),
-        ("deploy", step @ ("" | "preview")) => {
+        step @ (("deploy", "" | "preview") | ("follow", "")) => {
             let (api, caller) = session.connect().await?;
             pages::deploy::authorize(&caller)?;
             let form = form::read(body, form::PASTE).await?;
-            if step.is_empty() {
-                pages::deploy::apply(api, compose, &form).await
-            } else {
-                pages::deploy::preview(api, compose, &form).await
+            match step {
+                ("follow", _) => pages::follow::submit(&api, &form).await,
+                (_, "") => pages::deploy::apply(&api, &form).await,
+                _ => pages::deploy::preview(&api, &form).await,
             }
         }
         ("actions", kind) => {

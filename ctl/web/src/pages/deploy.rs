@@ -1,38 +1,94 @@
-//! Deploys a pasted Compose file, after a preview of its changes.
+//! Edits a stack's Compose file and variables, and deploys them after a preview of the changes.
 
+use super::stack_source;
 use crate::{
     api::Api,
     caller::Caller,
-    compose::{Compose, PastedStack, StackOutcome},
     http::response::Response,
     page::Page,
     params::Params,
-    ui::{self, Context, Tone, format::shell_word},
+    ui::{self, Context, Tone, format::sentence},
 };
 use maud::{Markup, html};
-use tonic::Status;
+use proto::wire::{EditStackRequest, EditStackResponse, StackSource};
+use std::collections::HashMap;
+use tonic::{Code, Status};
 
 const EXAMPLE: &str = "services:\n  web:\n    image: nginx\n    ports:\n      - 8080:80";
+/// Starts the name of the checkbox that removes a variable.
+const UNSET: &str = "unset:";
 
 /// Links to the form, for a stack or, with an empty name, for a new one.
 pub fn button(cx: &Context, stack: &str) -> Markup {
     let (url, label) = match stack {
         "" => (Page::Deploy.url(), "Deploy a stack"),
-        _ => (Params::default().with("name", stack).url(&Page::Deploy.url()), "Update"),
+        _ => (Params::default().with("name", stack).url(&Page::Deploy.url()), "Edit"),
     };
     html! { @if cx.caller.may_open(&Page::Deploy) { a.button.primary href=(url) { (label) } } }
 }
 
-pub fn view(cx: &Context) -> Markup {
+pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+    let source = match cx.params.get("name") {
+        "" => None,
+        stack => stack_source::get(api, stack).await?,
+    };
+    Ok(source.map_or_else(|| new_stack(cx), |source| existing_stack(&source)))
+}
+
+fn new_stack(cx: &Context) -> Markup {
+    let fields = html! {
+        label.field { "Stack name" input name="name" value=(cx.params.get("name")) placeholder="Default: the name in the file"; }
+        (file_field("", true))
+        (variables_field("Variables"))
+    };
     html! {
-        (cx.heading("Paste a self-contained Compose file. Builds and references to other files need the CLI.", ui::nothing()))
+        (cx.heading("Paste a self-contained Compose file. For builds and references to other files, deploy from Git.", super::follow::button(cx, "")))
+        (form(fields, true))
+    }
+}
+
+fn existing_stack(source: &StackSource) -> Markup {
+    let is_followed = source.git.is_some();
+    let fields = html! {
+        input type="hidden" name="name" value=(source.stack);
+        input type="hidden" name="version" value=(source.version);
+        @if is_followed {
+            p.muted { "The Compose file comes from the repository. A change of variables deploys its head." }
+        } @else {
+            @if !source.has_text {
+                (ui::notice(Tone::Neutral, "The cluster does not have this stack's file, because a client deployed it. Paste it here."))
+            } @else if source.is_suspended {
+                (ui::notice(Tone::Warning, "The stack was rolled back after this file was deployed, so it differs from what runs."))
+            }
+            (file_field(&source.text, source.has_text))
+        }
+        @if !source.variables.is_empty() {
+            fieldset.variables {
+                legend { "Stored variables" }
+                @for name in &source.variables {
+                    div {
+                        code { (name) }
+                        label.checkbox { input type="checkbox" name={ (UNSET) (name) } aria-label={ "Remove " (name) }; "Remove" }
+                    }
+                }
+            }
+        }
+        (variables_field("Variables to add or change"))
+    };
+    html! {
+        (ui::object_heading(&Page::Stack(source.stack.clone()), &format!("Edit {}", source.stack), ui::nothing(), ui::nothing()))
+        (form(fields, !is_followed))
+    }
+}
+
+/// Renders the form, which updates of the page leave as it is.
+fn form(fields: Markup, offers_prune: bool) -> Markup {
+    html! {
         form #deploy hx-post="deploy/preview" hx-target="#plan" hx-morph-skip spellcheck="false" autocapitalize="off" autocomplete="off" {
             div.fields {
-                label.field { "Stack name" input name="name" value=(cx.params.get("name")) placeholder="Default: the name in the file"; }
-                label.field { "Compose file" textarea name="compose" rows="16" wrap="off" placeholder=(EXAMPLE) required {} }
-                label.field { "Variables" textarea name="variables" rows="3" placeholder="TAG=1.2" {} }
+                (fields)
                 div.toolbar {
-                    label.checkbox { input type="checkbox" name="prune"; "Remove what is not in the file" }
+                    @if offers_prune { label.checkbox { input type="checkbox" name="prune"; "Remove what is not in the file" } }
                     button.button { "Preview changes" }
                 }
             }
@@ -41,7 +97,23 @@ pub fn view(cx: &Context) -> Markup {
     }
 }
 
-/// Rejects viewers. The conversion of a file runs before any RPC that would reject them.
+fn file_field(text: &str, is_required: bool) -> Markup {
+    // Browsers drop one newline after the start tag.
+    html! {
+        label.field { "Compose file" textarea name="compose" rows="16" wrap="off" placeholder=(EXAMPLE) required[is_required] { "\n" (text) } }
+    }
+}
+
+pub(super) fn variables_field(label: &str) -> Markup {
+    html! {
+        div.field {
+            label.field { (label) textarea name="variables" rows="3" placeholder="TAG=1.2" aria-describedby="variables-help" {} }
+            p.detail #variables-help { "As in a .env file. The values are stored encrypted, and are not shown again." }
+        }
+    }
+}
+
+/// Rejects viewers before their form is read.
 pub fn authorize(caller: &Caller) -> Result<(), Status> {
     if caller.is_operator() {
         return Ok(());
@@ -49,35 +121,57 @@ pub fn authorize(caller: &Caller) -> Result<(), Status> {
     Err(Status::permission_denied("deploying a stack requires an operator: ask an admin for access"))
 }
 
-pub async fn preview(api: Api, compose: &dyn Compose, form: &Params) -> Result<Response, Status> {
-    let stack = pasted(form);
-    let prune = stack.prune;
-    let outcome = compose.diff(api.0, stack).await.map_err(Status::invalid_argument)?;
-    Ok(Response::html(plan(&outcome, prune)))
+pub async fn preview(api: &Api, form: &Params) -> Result<Response, Status> {
+    let request = request(form, true)?;
+    let prune = request.prune;
+    Ok(Response::html(plan(&api.edit_stack(request).await.map_err(explain)?, prune)))
 }
 
-pub async fn apply(api: Api, compose: &dyn Compose, form: &Params) -> Result<Response, Status> {
-    let outcome = compose.deploy(api.0, pasted(form)).await.map_err(Status::invalid_argument)?;
-    Ok(Response::navigate(&Page::Stack(outcome.name).url()))
+pub async fn apply(api: &Api, form: &Params) -> Result<Response, Status> {
+    let response = api.edit_stack(request(form, false)?).await.map_err(explain)?;
+    let page = if response.release > 0 { Page::Stack } else { Page::StackSource };
+    Ok(Response::navigate(&page(response.stack).url()))
 }
 
-fn pasted(form: &Params) -> PastedStack {
-    PastedStack {
-        name: form.get("name").trim().to_owned(),
-        compose: form.get("compose").to_owned(),
-        variables: form.get("variables").to_owned(),
-        prune: !form.get("prune").is_empty(),
+/// Explains the error of managers that lack the RPCs for sources.
+pub(super) fn explain(error: Status) -> Status {
+    match error.code() {
+        Code::Unimplemented => {
+            Status::failed_precondition("the managers are older than this dashboard: upgrade them first")
+        }
+        _ => error,
     }
 }
 
-fn plan(outcome: &StackOutcome, prune: bool) -> Markup {
-    let flag = if prune { " --prune" } else { "" };
+/// Parses the form's variables.
+pub(super) fn variables(form: &Params) -> Result<HashMap<String, String>, Status> {
+    let text = form.get("variables").replace("\r\n", "\n");
+    compose::parse_stored_variables("variables", &text, &|_| None).map(HashMap::from_iter).map_err(
+        |findings| {
+            Status::invalid_argument(Vec::from_iter(findings.iter().map(ToString::to_string)).join("\n"))
+        },
+    )
+}
+
+fn request(form: &Params, dry_run: bool) -> Result<EditStackRequest, Status> {
+    Ok(EditStackRequest {
+        stack: form.get("name").trim().to_owned(),
+        // Browsers send every line break as CRLF.
+        text: Some(form.get("compose").replace("\r\n", "\n")).filter(|text| !text.is_empty()),
+        set: variables(form)?,
+        unset: form.names_after(UNSET),
+        prune: !form.get("prune").is_empty(),
+        dry_run,
+        version: form.get("version").to_owned(),
+    })
+}
+
+fn plan(response: &EditStackResponse, prune: bool) -> Markup {
     html! {
-        h2 { "Changes to " (outcome.name) }
-        @for warning in &outcome.warnings { (ui::notice(Tone::Warning, warning)) }
-        @if outcome.differs {
-            (ui::diff(outcome.text.lines()))
-            (ui::command(&format!("shoal stack deploy{flag} -c compose.yaml {}", shell_word(&outcome.name))))
+        h2 { "Changes to " (response.stack) }
+        @for warning in &response.warnings { (ui::notice(Tone::Warning, sentence(warning))) }
+        @if response.differs {
+            (ui::diff(response.changes.lines()))
             div.buttons {
                 button.button.primary.danger[prune] type="button" hx-post="deploy" hx-target="#plan" hx-disable="this" { "Deploy" }
             }

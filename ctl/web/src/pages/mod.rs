@@ -7,6 +7,7 @@ mod certificates;
 mod charts;
 pub mod deploy;
 mod events;
+pub mod follow;
 mod images;
 mod jobs;
 pub mod login;
@@ -23,6 +24,7 @@ mod secrets;
 mod service;
 mod services;
 mod stack_data;
+mod stack_source;
 mod stacks;
 mod task;
 mod tasks;
@@ -113,6 +115,7 @@ async fn incidents(api: &Api, page: &Page) -> Result<Vec<Incident>, Status> {
         | Page::Stacks
         | Page::Stack(_)
         | Page::StackLogs(_)
+        | Page::StackSource(_)
         | Page::Route(_, RouteTab::Overview) => {
             Ok(health::Status::of(&health::observe(api.0.clone()).await?, now_ms()).incidents())
         }
@@ -141,8 +144,11 @@ fn load<'a>(api: &'a Api, cx: &'a Context, measured: &'a Load) -> BoxFuture<'a, 
         Page::Service(name, tab) => service::load(api, cx, name, *tab, measured).boxed(),
         Page::Task(id, tab) => task::load(api, cx, id, *tab).boxed(),
         Page::Stacks => stacks::load(api, cx).boxed(),
-        Page::Stack(name) | Page::StackLogs(name) => stacks::load_one(api, cx, name).boxed(),
-        Page::Deploy => ready(Ok(deploy::view(cx))).boxed(),
+        Page::Stack(name) | Page::StackLogs(name) | Page::StackSource(name) => {
+            stacks::load_one(api, cx, name).boxed()
+        }
+        Page::Deploy => deploy::load(api, cx).boxed(),
+        Page::Follow => ready(Ok(follow::view(cx))).boxed(),
         Page::Jobs => jobs::load(api, cx).boxed(),
         Page::Nodes => nodes::load(api, cx, measured).boxed(),
         Page::Node(id) => node::load(api, cx, id, measured).boxed(),

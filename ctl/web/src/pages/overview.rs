@@ -44,6 +44,7 @@ fn list_of(check: &HealthCheck) -> Page {
         "Certificates" => Page::Certificates,
         "Backups" | "Replication" => Page::Volumes,
         "Alerts" => Page::Alerts,
+        "Sources" => Page::Stacks,
         "Images" => Page::Images,
         "Routes" => Page::Routes,
         _ => Page::Nodes,

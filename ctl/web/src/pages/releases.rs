@@ -7,12 +7,13 @@ use crate::{
 };
 use docker_core::words;
 use maud::{Markup, html};
-use proto::wire::{ListReleasesRequest, Release, release::State};
+use proto::wire::{ListReleasesRequest, Release, ServiceSpec, release::State};
+use std::collections::{BTreeMap, BTreeSet};
 use tonic::{Code, Status};
 
 /// Lists a stack's releases, the oldest first. A cluster below feature level 13 has none.
 pub async fn list(api: &Api, stack: &str) -> Result<Vec<Release>, Status> {
-    match api.list_releases(ListReleasesRequest { stack: stack.to_owned(), with_specs: false }).await {
+    match api.list_releases(ListReleasesRequest { stack: stack.to_owned(), with_specs: true }).await {
         Err(error) if matches!(error.code(), Code::Unimplemented | Code::FailedPrecondition) => {
             Ok(Vec::new())
         }
@@ -22,11 +23,15 @@ pub async fn list(api: &Api, stack: &str) -> Result<Vec<Release>, Status> {
 
 pub fn section(cx: &Context, stack: &str, releases: &[Release]) -> Markup {
     let Some(newest) = releases.last() else { return ui::nothing() };
-    let cards = html! { @for release in releases.iter().rev() { (card(cx, stack, release, newest.number)) } };
+    let cards = html! {
+        @for (index, release) in releases.iter().enumerate().rev() {
+            (card(cx, stack, release, releases[..index].last(), newest.number))
+        }
+    };
     ui::section("Releases", cards)
 }
 
-fn card(cx: &Context, stack: &str, release: &Release, newest: u64) -> Markup {
+fn card(cx: &Context, stack: &str, release: &Release, before: Option<&Release>, newest: u64) -> Markup {
     let tone = match release.state() {
         State::Running => Tone::Busy,
         State::Succeeded => Tone::Good,
@@ -57,8 +62,56 @@ fn card(cx: &Context, stack: &str, release: &Release, newest: u64) -> Markup {
                     p.detail { (service.name) ": " (service.waiting_for) }
                 }
             }
+            @let lines = changes(cx, before, release);
+            @if !lines.is_empty() {
+                details open[release.number == newest] {
+                    summary { "Changes" @if let Some(before) = before { " from release " (before.number) } }
+                    (ui::diff(lines.iter().map(String::as_str)))
+                }
+            }
         }
     }
+}
+
+/// Returns the diff between two releases. That of the oldest one is unknown, unless it is the first.
+fn changes(cx: &Context, before: Option<&Release>, after: &Release) -> Vec<String> {
+    let empty = Release::default();
+    let Some(before) = before.or((after.number == 1).then_some(&empty)) else { return Vec::new() };
+    let (old, new) = (objects(before), objects(after));
+    let mut lines = Vec::new();
+    for name in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
+        match (old.get(name), new.get(name)) {
+            (old, new) if old == new => {}
+            (None, _) => lines.push(format!("+ {name}")),
+            (_, None) => lines.push(format!("- {name}")),
+            (Some(Object::Service(old)), Some(Object::Service(new))) => {
+                let fields = cx.wording.spec_diff(old, new);
+                lines.extend((!fields.is_empty()).then(|| format!("~ {name}")));
+                lines.extend(fields.iter().map(|field| format!("    {field}")));
+            }
+            _ => lines.push(format!("~ {name}: content changes")),
+        }
+    }
+    lines
+}
+
+#[derive(PartialEq)]
+enum Object<'a> {
+    Service(&'a ServiceSpec),
+    Network,
+    /// A secret or config, with its version.
+    Payload(u64),
+}
+
+/// Returns the objects of a release, by their kind and name.
+fn objects(release: &Release) -> BTreeMap<String, Object<'_>> {
+    let services = release.spec.iter().flat_map(|spec| &spec.services).filter_map(|it| it.spec.as_ref());
+    let services = services.map(|spec| (format!("service {}", spec.name), Object::Service(spec)));
+    let networks = release.spec.iter().flat_map(|spec| &spec.networks);
+    let networks = networks.map(|spec| (format!("network {}", spec.name), Object::Network));
+    let payloads =
+        release.payload_versions.iter().map(|(name, version)| (name.clone(), Object::Payload(*version)));
+    services.chain(networks).chain(payloads).collect()
 }
 
 #[cfg(test)]

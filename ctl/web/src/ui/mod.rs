@@ -144,6 +144,16 @@ pub fn command(line: &str) -> Markup {
     }
 }
 
+/// Renders a value that the user pastes elsewhere.
+pub fn copyable(value: &str, name: &str) -> Markup {
+    html! {
+        div.command.value {
+            code { (value) }
+            button.icon-button type="button" data-copy aria-label={ "Copy: " (name) } title="Copy" { (Icon::Copy) }
+        }
+    }
+}
+
 pub fn notice(tone: Tone, body: impl Render) -> Markup {
     html! { div class={ "notice " (tone.class()) } { (tone.icon()) div { (body) } } }
 }

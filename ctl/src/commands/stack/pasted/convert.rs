@@ -10,9 +10,13 @@ use compose::{
     model::{MountKind, Project},
     yaml,
 };
-use proto::{convert::check_stack_size, model::PayloadKind, wire::ApplyStackRequest};
+use daemon::TextDeployment;
+use proto::{
+    convert::check_stack_size,
+    model::{PayloadKind, variables::STORED_BYTES_MAX},
+    wire::{ApplyStackRequest, StackText},
+};
 use std::{collections::BTreeSet, io};
-use web::compose::{PASTE_BYTES_MAX, PastedStack};
 
 /// The name of the pasted file in diagnostics.
 const COMPOSE_FILE: &str = "compose.yaml";
@@ -20,13 +24,13 @@ const COMPOSE_FILE: &str = "compose.yaml";
 const VARIABLES_FILE: &str = ".env";
 const NO_FILES: &str = "a pasted stack cannot read files";
 
-struct PastedFiles<'a>(&'a PastedStack);
+struct PastedFiles<'a>(&'a TextDeployment);
 
 impl Files for PastedFiles<'_> {
     fn read(&self, path: &str) -> io::Result<Vec<u8>> {
         match path {
-            COMPOSE_FILE => Ok(self.0.compose.clone().into_bytes()),
-            VARIABLES_FILE => Ok(self.0.variables.clone().into_bytes()),
+            COMPOSE_FILE => Ok(self.0.text.clone().into_bytes()),
+            VARIABLES_FILE => Ok(compose::format_env_file(&self.0.variables.0).into_bytes()),
             _ => {
                 Err(io::Error::other(format!("{NO_FILES}: inline the content, or use `shoal stack deploy`")))
             }
@@ -35,16 +39,15 @@ impl Files for PastedFiles<'_> {
 }
 
 /// Returns the project with its warnings, and the request that deploys it.
-pub(super) fn convert(pasted: &PastedStack) -> Result<(Read, ApplyStackRequest), CliError> {
-    let report = Report::default();
-    for (file, text) in [(COMPOSE_FILE, &pasted.compose), (VARIABLES_FILE, &pasted.variables)] {
-        if text.len() > PASTE_BYTES_MAX {
-            let message = format!("exceeds the limit of {PASTE_BYTES_MAX} bytes: use `shoal stack deploy`");
-            report.error(&SourceLocation::outside(file), &KeyPath::root(), message);
-        }
+pub(super) fn convert(pasted: &TextDeployment) -> Result<(Read, ApplyStackRequest), CliError> {
+    let report = Report::requiring_variables();
+    if pasted.text.len() > STORED_BYTES_MAX {
+        let message = format!("exceeds the limit of {STORED_BYTES_MAX} bytes: use `shoal stack deploy`");
+        report.error(&SourceLocation::outside(COMPOSE_FILE), &KeyPath::root(), message);
     }
+    report.take(&SourceLocation::outside(VARIABLES_FILE), &KeyPath::root(), pasted.variables.check());
     check(&report)?;
-    let name = pasted.name.trim();
+    let name = pasted.stack.trim();
     let variable = |key: &str| (key == "COMPOSE_PROJECT_NAME" && !name.is_empty()).then(|| name.to_owned());
     let source = Source {
         paths: &[COMPOSE_FILE.to_owned()],
@@ -64,7 +67,7 @@ pub(super) fn convert(pasted: &PastedStack) -> Result<(Read, ApplyStackRequest),
     }
     reject_project_paths(project, &report);
     check(&report)?;
-    warn_of_unset(&pasted.compose, project, &report);
+    warn_of_unset(&pasted.text, project, &report);
     let spec = stack_spec(project, &stack, &report);
     let contents = contents(project, &spec.payloads, &loaded.values, &reject_file, &report);
     check(&report)?;
@@ -72,6 +75,13 @@ pub(super) fn convert(pasted: &PastedStack) -> Result<(Read, ApplyStackRequest),
     let request = ApplyStackRequest {
         spec: Some(spec),
         prune: pasted.prune,
+        dry_run: pasted.dry_run,
+        release: Some(Default::default()),
+        text: pasted.revision.map(|revision| StackText {
+            text: pasted.text.clone(),
+            variables: pasted.variables.0.clone().into_iter().collect(),
+            revision,
+        }),
         contents,
         implicit_volumes,
         volume_backups: backups::policies(project, &stack, &report),
@@ -80,7 +90,7 @@ pub(super) fn convert(pasted: &PastedStack) -> Result<(Read, ApplyStackRequest),
         ..Default::default()
     };
     check_stack_size(&request)?;
-    Ok((Read { loaded, stack, report, checkout: Default::default() }, request))
+    Ok((Read { loaded, stack, report, checkout: Default::default(), run: None }, request))
 }
 
 fn check(report: &Report) -> Result<(), ComposeErrors> {

@@ -1,6 +1,6 @@
 //! `stack diff` and `stack deploy` for Compose files that are pasted into the dashboard.
 //!
-//! The process may be a manager's daemon. So this module has no `Session`, and thus no way to the local socket; it runs no
+//! The process is the leader's daemon. So this module has no `Session`, and thus no way to the local socket; it runs no
 //! builds and sends no registry credentials.
 
 mod convert;
@@ -12,10 +12,11 @@ use crate::{
     client::Client, commands::cluster_support, error::CliError, output::stack_changes,
     parse::choice::ResolveImage,
 };
-use futures::future::BoxFuture;
-use proto::wire::ApplyStackRequest;
+use daemon::{TextDeployer, TextDeployment};
+use proto::wire::{ApplyStackRequest, EditStackResponse};
 use std::{
     collections::{BTreeSet, HashMap},
+    sync::Arc,
     thread,
 };
 use tokio::{
@@ -23,29 +24,19 @@ use tokio::{
     sync::{Semaphore, oneshot},
 };
 use tonic::transport::Channel;
-use web::compose::{Compose, PastedStack, StackOutcome};
 
 /// Bounds the CPU and memory that pasted stacks take from a manager.
 static IN_PROGRESS: Semaphore = Semaphore::const_new(2);
 /// The size of the main thread's stack, which the parsers' nesting limits assume.
 const THREAD_STACK_BYTES: usize = 8 << 20;
 
-/// The dashboard's [`Compose`].
-#[derive(Debug)]
-pub struct PastedStacks;
-
-impl Compose for PastedStacks {
-    fn diff(&self, channel: Channel, stack: PastedStack) -> BoxFuture<'_, Result<StackOutcome, String>> {
-        Box::pin(run(channel, stack, true))
-    }
-
-    fn deploy(&self, channel: Channel, stack: PastedStack) -> BoxFuture<'_, Result<StackOutcome, String>> {
-        Box::pin(run(channel, stack, false))
-    }
+/// Returns the function with which the daemon deploys a stored file.
+pub fn text_deployer() -> TextDeployer {
+    Arc::new(|channel, stack| Box::pin(run(channel, stack)))
 }
 
 /// Converts and applies a stack on its own thread, because conversion is CPU-bound and a `Report` is not `Sync`.
-async fn run(channel: Channel, stack: PastedStack, dry_run: bool) -> Result<StackOutcome, String> {
+async fn run(channel: Channel, stack: TextDeployment) -> Result<EditStackResponse, String> {
     let permit = IN_PROGRESS.acquire().await;
     let (runtime, client) = (Handle::current(), Client::for_cluster(channel));
     let (mut sender, receiver) = oneshot::channel();
@@ -53,8 +44,8 @@ async fn run(channel: Channel, stack: PastedStack, dry_run: bool) -> Result<Stac
         let _permit = permit;
         let applied = async {
             let (read, request) = convert::convert(&stack)?;
-            apply(&client, &read, ApplyStackRequest { dry_run, release: Some(Default::default()), ..request })
-                .await
+            let when = if stack.resolves_tags { ResolveImage::Always } else { ResolveImage::Changed };
+            apply(&client, &read, request, when).await
         };
         runtime.block_on(async {
             let outcome = tokio::select! {
@@ -76,16 +67,14 @@ async fn apply(
     client: &Client,
     read: &Read,
     mut request: ApplyStackRequest,
-) -> Result<StackOutcome, CliError> {
+    when: ResolveImage,
+) -> Result<EditStackResponse, CliError> {
     let (prune, spec) = (request.prune, request.spec.get_or_insert_default());
     read.require_support(client, spec).await?;
     let mut warnings = cluster_support::mtu_warnings(client, &spec.networks).await;
-    let pinned =
-        images::pin(client, read, spec, ResolveImage::Always, &HashMap::new(), BTreeSet::new()).await?;
+    let pinned = images::pin(client, read, spec, when, &HashMap::new(), BTreeSet::new()).await?;
     let reconciled = read.reconcile(client, spec, &pinned.services).await?;
-    warnings.extend(
-        anonymous_volumes::keep(client, &mut request, &pinned.services, ResolveImage::Always, false).await?,
-    );
+    warnings.extend(anonymous_volumes::keep(client, &mut request, &pinned.services, when, false).await?);
     let dropped = read.drop_rejected(client, &mut request, &pinned.services).await;
     for report in [&read.report, &reconciled, &dropped] {
         warnings.extend(report.warnings().iter().map(ToString::to_string));
@@ -111,9 +100,11 @@ async fn apply(
     if !prune {
         warnings.extend(left_over::warning(client, &applied).await?);
     }
-    Ok(StackOutcome {
-        name: read.stack.clone(),
-        text,
+    Ok(EditStackResponse {
+        stack: read.stack.clone(),
+        changes: text,
+        release: applied.release.as_ref().map_or(0, |release| release.number),
+        run: 0,
         differs: stack_changes::differ(&applied.changes),
         warnings,
     })

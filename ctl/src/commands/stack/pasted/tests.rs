@@ -1,15 +1,16 @@
 //! A pasted stack reads nothing of the process. The files and variables that these tests name do exist.
 
 use super::convert::convert;
-use proto::wire::ApplyStackRequest;
-use web::compose::{PASTE_BYTES_MAX, PastedStack};
+use daemon::TextDeployment;
+use proto::{model::variables::STORED_BYTES_MAX, wire::ApplyStackRequest};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
 
 /// Converts a file with one service, to which `rest` is appended. Returns the request and the warnings.
 fn paste(rest: &str, variables: &str) -> Result<(ApplyStackRequest, String), String> {
-    let compose = format!("services:\n  web:\n    image: nginx\n{rest}\n");
-    let stack = PastedStack { name: "shop".into(), compose, variables: variables.into(), prune: false };
+    let text = format!("services:\n  web:\n    image: nginx\n{rest}\n");
+    let variables = variables.split_once('=').into_iter().collect();
+    let stack = TextDeployment { stack: "shop".into(), text, variables, ..Default::default() };
     let (read, request) = convert(&stack).map_err(|error| error.report())?;
     Ok((request, read.report.warnings().iter().map(ToString::to_string).collect()))
 }
@@ -61,23 +62,19 @@ fn builds_and_relative_binds_are_rejected() {
 #[test]
 fn the_environment_of_the_process_is_not_visible() {
     assert!(std::env::var_os("PATH").is_some());
-    for rest in
-        ["    environment: [PATH, 'A=${PATH}', B]", "    environment: {PATH: null, A: $PATH, B: null}"]
-    {
+    for rest in ["    environment: [PATH, B]", "    environment: {PATH: null, B: null}"] {
         let (request, warnings) = paste(rest, "B=${PATH}").unwrap();
-        assert_eq!(environment(request), ["A=", "B="]);
-        assert!(
-            warnings.contains("variable PATH is not set") && warnings.contains("a value: PATH;"),
-            "{warnings}"
-        );
+        assert_eq!(environment(request), ["B=${PATH}"]);
+        assert!(warnings.contains("a value: PATH;"), "{warnings}");
     }
+    assert_rejected("    environment: ['A=${PATH}']", "", "variable PATH is not set");
     assert_rejected("secrets: {key: {environment: PATH}}", "", "variable PATH is not set");
     assert_rejected("configs: {site: {environment: PATH}}", "", "variable PATH is not set");
 }
 
 #[test]
 fn the_pasted_variables_are_the_dotenv_file() {
-    let (request, _) = paste("    env_file: .env\n    environment: ['B=${A}']", "A=1\r\n").unwrap();
+    let (request, _) = paste("    env_file: .env\n    environment: ['B=${A}']", "A=1").unwrap();
     assert_eq!(environment(request), ["A=1", "B=1"]);
 }
 
@@ -92,9 +89,9 @@ fn a_secret_is_not_in_the_spec_that_diffs_show_and_no_credentials_are_sent() {
 
 #[test]
 fn oversized_input_and_alias_bombs_are_rejected() {
-    let large = "#".repeat(PASTE_BYTES_MAX + 1);
+    let large = "#".repeat(STORED_BYTES_MAX + 1);
     assert_rejected(&large, "", "exceeds the limit");
-    assert_rejected("", &large, "exceeds the limit");
+    assert_rejected("", &format!("A={large}"), "KiB in total");
     let level = |n: usize| format!("x-{n}: &a{n} [*a{0}, *a{0}]\n", n - 1);
     let bomb: String = (1..40).map(level).collect();
     assert_rejected(&format!("x-0: &a0 [x]\n{bomb}"), "", "exceeds the limit");
@@ -103,8 +100,8 @@ fn oversized_input_and_alias_bombs_are_rejected() {
 #[test]
 fn the_name_defaults_to_that_of_the_file() {
     let name = |head: &str| {
-        let compose = format!("{head}\nservices: {{web: {{image: nginx}}}}");
-        convert(&PastedStack { compose, ..Default::default() }).map(|(read, _)| read.stack)
+        let text = format!("{head}\nservices: {{web: {{image: nginx}}}}");
+        convert(&TextDeployment { text, ..Default::default() }).map(|(read, _)| read.stack)
     };
     assert_eq!(name("name: blog").unwrap(), "blog");
     assert!(name("").unwrap_err().report().contains("a stack name is required"));

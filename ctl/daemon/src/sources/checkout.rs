@@ -1,0 +1,127 @@
+//! The containers that fetch a followed repository, and run the CLI on its files.
+
+use crate::node::Node;
+use build_core::planner::proxy_env;
+use builder::fetch::{FetchError, Fetcher, Head, jail::JailCommand};
+use manager::caller::Caller;
+use manager_core::state::records::sources::{Repository, Source};
+use proto::{error_chain::full_chain, model::Name, wire::BuildOptions};
+use std::{env, time::Duration};
+use tokio::{
+    sync::mpsc,
+    task::{JoinSet, spawn_blocking},
+    time::timeout,
+};
+use tokio_util::sync::CancellationToken;
+use worker::{BuildNetwork, BuildOutput, BuildRunError, BuildSettings};
+use worker_images::StagingDir;
+
+const POLL_TIMEOUT: Duration = Duration::from_secs(30);
+const CHECKOUT_TIMEOUT: Duration = Duration::from_secs(600);
+const MEMORY_BYTES: u64 = 1 << 30;
+
+/// A commit in a temporary directory.
+pub(super) struct Checkout {
+    pub head: Head,
+    node: Node,
+    fetcher: Fetcher,
+    /// Taken when it is dropped.
+    directory: Option<StagingDir>,
+}
+
+impl Checkout {
+    /// Returns the head of a repository, without its files.
+    pub async fn poll(node: &Node, repository: &Repository) -> Result<Head, String> {
+        Ok(Self::fetch(node, repository, false).await?.head.clone())
+    }
+
+    /// Checks out the head of a repository.
+    pub async fn of(node: &Node, repository: &Repository) -> Result<Self, String> {
+        Self::fetch(node, repository, true).await
+    }
+
+    async fn fetch(node: &Node, repository: &Repository, checks_out: bool) -> Result<Self, String> {
+        let fetcher = fetcher(node).await?;
+        let images = node.distribution.images().await.map_err(|status| status.message().to_owned())?;
+        let directory = images.staging_dir().await.map_err(|error| full_chain(&error))?;
+        let path = directory.path().to_owned();
+        let mut this =
+            Self { head: Head::default(), node: node.clone(), fetcher, directory: Some(directory) };
+        let limit = if checks_out { CHECKOUT_TIMEOUT } else { POLL_TIMEOUT };
+        let fetched =
+            timeout(limit, this.fetcher.follow(&repository.url, &repository.credentials, checks_out, &path));
+        this.head = match fetched.await {
+            Ok(Ok(head)) => head,
+            Ok(Err(FetchError::Failed { reason, .. })) => return Err(reason),
+            Ok(Err(error)) => return Err(error.to_string()),
+            Err(_) => return Err(format!("timed out after {} s", limit.as_secs())),
+        };
+        Ok(this)
+    }
+
+    /// Runs `shoal stack ARGS` with the source's files, profiles and variables as `caller`, and returns the exit code.
+    pub async fn run(
+        &self,
+        stack: &Name,
+        source: &Source,
+        args: Vec<String>,
+        caller: Caller,
+        mut on_output: impl FnMut(BuildOutput),
+    ) -> Result<i32, BuildRunError> {
+        let (Some(repository), Some(directory)) = (&source.repository, &self.directory) else {
+            return Err(BuildRunError::Canceled);
+        };
+        let files = repository.files.iter().map(|file| format!("--compose-file={file}"));
+        let profiles = repository.profiles.iter().map(|profile| format!("--profile={profile}"));
+        let args = ["stack".to_owned()].into_iter().chain(args).chain(files).chain(profiles);
+        let command = JailCommand {
+            args: args.chain(["--prune".to_owned(), stack.to_string()]).collect(),
+            directory: repository.url.directory.clone(),
+            commit: self.head.commit.clone(),
+            variables: source.variables.clone(),
+        };
+        let ((connections, mut accepted), (output, mut chunks)) = (mpsc::channel(1), mpsc::channel(4));
+        let fetcher = Fetcher { output, ..self.fetcher.clone() };
+        let run = async move { fetcher.run_jailed(&command, directory.path(), connections).await };
+        let collect = async {
+            let mut served = JoinSet::new();
+            loop {
+                // Receiving from a channel is cancel safe.
+                tokio::select! {
+                    Some(stream) = accepted.recv() => drop(served.spawn(self.node.clone().serve_as(caller, stream))),
+                    chunk = chunks.recv() => match chunk {
+                        Some(chunk) => on_output(chunk),
+                        None => break,
+                    },
+                }
+            }
+        };
+        tokio::join!(run, collect).0
+    }
+}
+
+impl Drop for Checkout {
+    fn drop(&mut self) {
+        // Removing a large tree blocks.
+        let directory = self.directory.take();
+        spawn_blocking(move || drop(directory));
+    }
+}
+
+/// Returns a fetcher with the daemon's proxy settings, and the network access of a limited user's build.
+async fn fetcher(node: &Node) -> Result<Fetcher, String> {
+    let runner = node.engine().await.map_err(|status| status.message().to_owned())?.build_runner();
+    let can_limit_memory = runner.memory_warning(&BuildSettings::default()).is_none();
+    let memory_bytes = if can_limit_memory { MEMORY_BYTES } else { 0 };
+    let options = BuildOptions { memory_bytes, restricts_host_gateway: true, ..Default::default() };
+    let variables =
+        env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    Ok(Fetcher {
+        runner,
+        settings: BuildSettings::from_options(&options)?,
+        network: BuildNetwork::Node,
+        proxy_env: proxy_env(&variables.collect()),
+        output: mpsc::channel(1).0,
+        cancel: CancellationToken::new(),
+    })
+}

@@ -1,0 +1,197 @@
+//! Changes a stack's stored file or variables. It happens on the leader, because no client gets the values.
+
+use super::{checkout::Checkout, service::SourcesService};
+use futures::future::BoxFuture;
+use manager::{caller::Caller, consensus::author::Author, rpc::of_source};
+use manager_core::{
+    sources::{self, Edit, OutputBuffer, SourceError},
+    state::{State, records::sources::Source},
+};
+use proto::{
+    error_chain::full_chain,
+    model::{Name, cluster::SOURCES_LEVEL, variables::Variables},
+    wire::{EditStackRequest, EditStackResponse},
+};
+use std::sync::Arc;
+use tonic::{Status, transport::Channel};
+use worker::BuildOutput;
+
+/// Converts and applies a Compose file as the channel's user, without reading this process's files or environment. An error is
+/// a message for that user. The binary supplies it, because the conversion is part of the CLI.
+pub type TextDeployer = Arc<
+    dyn Fn(Channel, TextDeployment) -> BoxFuture<'static, Result<EditStackResponse, String>> + Send + Sync,
+>;
+
+/// The deployment of a self-contained Compose file.
+#[derive(Clone, Default)]
+pub struct TextDeployment {
+    /// The stack's name; empty for the file's `name`.
+    pub stack: String,
+    /// The Compose file.
+    pub text: String,
+    /// All variables.
+    pub variables: Variables,
+    /// The revision of the source to replace with the file and the variables; `None` if the cluster cannot store them.
+    pub revision: Option<u64>,
+    /// Whether to remove the stack's objects that the file lacks.
+    pub prune: bool,
+    /// Whether to resolve unchanged image tags. A change of variables must not upgrade a database.
+    pub resolves_tags: bool,
+    /// Whether to return the diff, and change nothing.
+    pub dry_run: bool,
+}
+
+impl SourcesService {
+    pub(super) async fn edit(
+        &self,
+        author: &Author,
+        caller: Caller,
+        request: EditStackRequest,
+    ) -> Result<EditStackResponse, Status> {
+        let state = self.state().await?;
+        let is_supported = state.has_level(SOURCES_LEVEL);
+        if let Some(text) = request.text.clone().filter(|_| request.stack.is_empty() || !is_supported) {
+            if let Some(name) = request.unset.first() {
+                return Err(Status::invalid_argument(format!(
+                    "cannot remove variable {name:?}: no variables are stored"
+                )));
+            }
+            let (variables, revision) = (Variables::from_iter(&request.set), is_supported.then_some(0));
+            return self.deploy_text(caller, &request, text, variables, revision).await;
+        }
+        let stack = super::service::stack_name(&state, &request.stack)?;
+        let set = Variables::from_iter(&request.set);
+        let decide = |state: &State| {
+            let edit = sources::edit(state, author.person.as_ref(), &stack, &set, &request.unset)?;
+            if !request.version.is_empty() && request.version != sources::version(state, &stack) {
+                return Err(SourceError::Changed(stack.clone()));
+            }
+            if request.text.is_some() && edit.source.repository.is_some() {
+                return Err(SourceError::Following(stack.clone()));
+            }
+            Ok(edit)
+        };
+        let Edit { source, mut changes } = decide(&state).map_err(of_source)?;
+        let stored = state.source(&stack).map(|source| source.variables.clone()).unwrap_or_default();
+        let is_active = !source.is_suspended;
+        let text = source.text.as_ref().filter(|_| is_active && source.repository.is_none());
+        let mut response = if let Some(text) = request.text.as_ref().or(text) {
+            if source.text.as_ref() != Some(text) {
+                changes.insert(0, format!("{} Compose file", if source.text.is_some() { '~' } else { '+' }));
+            }
+            let (variables, revision) = (source.variables.clone(), Some(source.revision));
+            let deployed = self.deploy_text(caller, &request, text.clone(), variables, revision).await;
+            deployed.map_err(|status| Status::new(status.code(), stored.redact(status.message())))?
+        } else if !request.dry_run {
+            let action = format!("the variables of stack {stack} ({})", changes.join(", "));
+            let view = self.change(author, &stack, action, |state| Ok(decide(state)?.source)).await?;
+            let run = view.git.filter(|_| !state.backups().is_standby).map_or(0, |git| git.requested_run);
+            EditStackResponse { run, ..Default::default() }
+        } else if is_active && source.repository.is_some() {
+            // A failure is only a warning, because the change may be one step toward a working stack.
+            let previewed = self.preview(&stack, &source, caller).await;
+            previewed
+                .unwrap_or_else(|cause| EditStackResponse { warnings: vec![cause], ..Default::default() })
+        } else {
+            EditStackResponse::default()
+        };
+        if request.text.is_none() {
+            response.warnings.extend(why_only_stored(&state, &stack, &source));
+        }
+        let details = Some(stored.redact(&response.changes)).filter(|_| response.differs);
+        Ok(EditStackResponse {
+            stack: stack.to_string(),
+            differs: response.differs || !changes.is_empty(),
+            changes: changes.into_iter().chain(details).collect::<Vec<_>>().join("\n"),
+            warnings: response.warnings.iter().map(|warning| stored.redact(warning)).collect(),
+            ..response
+        })
+    }
+
+    async fn deploy_text(
+        &self,
+        caller: Caller,
+        request: &EditStackRequest,
+        text: String,
+        variables: Variables,
+        revision: Option<u64>,
+    ) -> Result<EditStackResponse, Status> {
+        let (stack, prune, dry_run) = (request.stack.clone(), request.prune, request.dry_run);
+        let deployment = TextDeployment {
+            stack,
+            text,
+            variables,
+            revision,
+            prune,
+            resolves_tags: request.text.is_some(),
+            dry_run,
+        };
+        (self.shared.deployer)(self.node.manager_channel(caller), deployment)
+            .await
+            .map_err(Status::invalid_argument)
+    }
+
+    /// Runs `shoal stack diff` on the repository's head, with the new variables.
+    async fn preview(
+        &self,
+        stack: &Name,
+        source: &Source,
+        caller: Caller,
+    ) -> Result<EditStackResponse, String> {
+        let _permit = self.shared.previews.acquire().await;
+        let repository = source.repository.as_ref().ok_or("the stack follows no repository")?;
+        let checkout = Checkout::of(&self.node, repository)
+            .await
+            .map_err(|cause| format!("cannot fetch the repository: {cause}"))?;
+        let would_fail = |cause: &str| {
+            format!("the deployment would fail: {}", cause.trim_start_matches("shoal: error: "))
+        };
+        if let Some(reason) = &checkout.head.rejection {
+            return Err(would_fail(reason));
+        }
+        let [mut stdout, mut stderr] = [(); 2].map(|()| OutputBuffer::new(source.variables.clone()));
+        let collect = |chunk| match chunk {
+            BuildOutput::Stdout(bytes) => stdout.push(&bytes),
+            BuildOutput::Stderr(bytes) => stderr.push(&bytes),
+        };
+        let args = ["diff", "--exit-code", "--resolve-image=changed"].map(String::from).into();
+        let code =
+            checkout.run(stack, source, args, caller, collect).await.map_err(|error| full_chain(&error))?;
+        let (changes, messages) = (stdout.output(), &stderr.output().text);
+        if code > 1 {
+            return Err(would_fail(messages.trim()));
+        }
+        let warnings =
+            messages.lines().filter_map(|line| line.strip_prefix("shoal: warning: ")).map(str::to_owned);
+        let omission =
+            (changes.offset > 0).then(|| "the diff is long, and its beginning is omitted".to_owned());
+        let warnings = warnings.chain(omission).collect();
+        Ok(EditStackResponse {
+            changes: changes.text.clone(),
+            differs: code == 1,
+            warnings,
+            ..Default::default()
+        })
+    }
+}
+
+/// Returns the reason why a change of variables deploys nothing.
+fn why_only_stored(state: &State, stack: &Name, source: &Source) -> Option<String> {
+    let reason = match source {
+        Source { repository: Some(_), is_suspended: true, .. } => {
+            format!("following is suspended until `shoal stack sync {stack}`")
+        }
+        Source { repository: Some(_), .. } if state.backups().is_standby => {
+            "the cluster is in standby until `shoal swarm backup resume`".to_owned()
+        }
+        Source { is_suspended: true, .. } => {
+            "the stack was rolled back; deploy its file in the dashboard".to_owned()
+        }
+        Source { repository: None, text: None, .. } => format!(
+            "stack {stack} has no stored source. They apply after `shoal stack follow`, or to a file in the dashboard, but not \
+             to `shoal stack deploy`"
+        ),
+        _ => return None,
+    };
+    Some(format!("the variables are only stored, and nothing is deployed: {reason}"))
+}

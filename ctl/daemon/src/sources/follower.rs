@@ -1,0 +1,258 @@
+//! The task that polls and deploys one followed stack. It lives for one term of the leader.
+
+use super::{Shared, checkout::Checkout, lock, polls::Pushes};
+use crate::node::Node;
+use manager::{
+    caller::{Caller, CallerKind},
+    clock::Clock,
+    consensus::store::{ProposeError, Store},
+};
+use manager_core::{
+    authz::{self, Proof},
+    sources::{
+        self, OutputBuffer,
+        runs::{self, POLL_INTERVAL, POLL_INTERVAL_MIN},
+    },
+    state::{
+        Transaction,
+        records::sources::{Repository, Run, RunState, Source, Sources, Trigger},
+    },
+};
+use proto::{
+    error_chain::full_chain,
+    model::{Name, TokenDigest},
+};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, sleep_until, timeout},
+};
+use tracing::{info, warn};
+use worker::{BuildOutput, BuildRunError};
+
+/// The limit for a run's builds and its release.
+const RUN_TIMEOUT: Duration = Duration::from_secs(3600);
+/// The delay after a proposal that was not committed.
+const PROPOSAL_RETRY: Duration = Duration::from_secs(1);
+
+pub(super) struct Follower {
+    node: Node,
+    store: Store,
+    shared: Arc<Shared>,
+    stack: Name,
+    /// Changes with any source. It can lag behind the store, so it is only a signal.
+    followed: watch::Receiver<Sources>,
+    pushes: watch::Receiver<Pushes>,
+    /// The start of the last fetch.
+    fetched_at: Instant,
+    next_poll: Instant,
+    failures: u32,
+}
+
+impl Follower {
+    pub fn new(
+        node: Node,
+        store: Store,
+        shared: Arc<Shared>,
+        stack: Name,
+        followed: watch::Receiver<Sources>,
+    ) -> Self {
+        let (pushes, now) = (shared.polls.pushes(), Instant::now());
+        Self { node, store, shared, stack, followed, pushes, fetched_at: now, next_poll: now, failures: 0 }
+    }
+
+    pub async fn run(mut self) {
+        while let Some(since) = self.wait_until_due().await {
+            if self.poll(since).await {
+                self.deploy().await;
+            }
+        }
+    }
+
+    /// Returns the source and its repository, unless following has ended or is suspended.
+    fn source(&self) -> Option<(Source, Repository)> {
+        let source = self.store.latest().source(&self.stack).filter(|source| !source.is_suspended)?.clone();
+        let repository = source.repository.clone()?;
+        Some((source, repository))
+    }
+
+    /// Waits for a request, a webhook or the next poll. Returns the time since which the repository may have changed.
+    async fn wait_until_due(&mut self) -> Option<Instant> {
+        loop {
+            // Any later poll serves, which aligns the stacks that share one.
+            let (mut wake_at, mut since) = (None, self.fetched_at + Duration::from_nanos(1));
+            if let Some((source, repository)) = self.source() {
+                if runs::is_pending(&source) && repository.fetch_failure.is_none() {
+                    self.failures = 0;
+                    return Some(Instant::now());
+                }
+                wake_at = Some(self.next_poll);
+                let pushed_at = self.pushes.borrow_and_update().get(&repository.url.remote).copied();
+                if let Some(at) = pushed_at.filter(|at| *at > self.fetched_at) {
+                    (wake_at, since) = (Some(self.next_poll.min(self.fetched_at + POLL_INTERVAL_MIN)), at);
+                }
+            }
+            // All arms only wait.
+            tokio::select! {
+                () = sleep_until(wake_at.unwrap_or(since)), if wake_at.is_some() => return Some(since),
+                changed = self.followed.changed() => changed.ok()?,
+                changed = self.pushes.changed() => changed.ok()?,
+            }
+        }
+    }
+
+    /// Returns whether a run is due.
+    async fn poll(&mut self, since: Instant) -> bool {
+        let Some((source, repository)) = self.source() else { return false };
+        if runs::is_pending(&source) {
+            return true;
+        }
+        let poll = self.shared.polls.since(&self.node, &repository, since).await;
+        (self.fetched_at, self.next_poll) = (poll.started_at, poll.started_at + POLL_INTERVAL);
+        match poll.head {
+            Ok(head) if runs::is_due(&source, &head.commit) => return true,
+            Ok(head) => self.record_idle(&source, &head.known_hosts).await,
+            Err(reason) => self.record_failure(&source, reason, Duration::ZERO).await,
+        }
+        false
+    }
+
+    /// Checks out the head, and runs it. A user's change during the checkout makes the start stale, so it is fetched again.
+    async fn deploy(&mut self) {
+        let shared = self.shared.clone();
+        let _permit = shared.runs.acquire().await;
+        let Some((source, repository)) = self.source() else { return };
+        let started_at = Instant::now();
+        if runs::is_pending(&source) {
+            (self.fetched_at, self.next_poll) = (started_at, started_at + POLL_INTERVAL);
+        }
+        let checkout = match Checkout::of(&self.node, &repository).await {
+            Ok(checkout) => checkout,
+            Err(reason) => return self.record_failure(&source, reason, started_at.elapsed()).await,
+        };
+        let head = &checkout.head;
+        if !runs::is_due(&source, &head.commit) {
+            return self.record_idle(&source, &head.known_hosts).await;
+        }
+        self.failures = 0;
+        let mut token = TokenDigest([0; 32]);
+        getrandom::fill(&mut token.0).expect("Linux always has randomness for a running process");
+        let fetched = runs::fetched(&source, &head.known_hosts);
+        let started = runs::start(fetched, &head.commit, &head.subject, token, Clock::wall());
+        let output = Arc::new(Mutex::new(OutputBuffer::new(source.variables.clone())));
+        {
+            let mut outputs = lock(&shared.outputs);
+            outputs.retain(|_, output| output.strong_count() > 0);
+            outputs.insert(self.stack.clone(), Arc::downgrade(&output));
+        }
+        if !self.commit(started.clone()).await {
+            return;
+        }
+        let mut states = self.store.watch();
+        let canceled =
+            async move { drop(states.wait_for(|state| state.source_of_run(token).is_none()).await) };
+        // Canceling the command removes its container. Its token is revoked, so it can change nothing more.
+        let has_succeeded = tokio::select! {
+            outcome = self.execute(&checkout, &started, token, &output) => outcome,
+            () = canceled => None,
+        };
+        if let Some(has_succeeded) = has_succeeded {
+            self.finish(token, has_succeeded, &output).await;
+        }
+    }
+
+    /// Returns whether the deployment has succeeded, or `None` if the run must be repeated.
+    async fn execute(
+        &self,
+        checkout: &Checkout,
+        source: &Source,
+        token: TokenDigest,
+        output: &Mutex<OutputBuffer>,
+    ) -> Option<bool> {
+        let (run, proof) = (source.running()?, Proof::Token(token));
+        info!(stack = %self.stack, run = run.number, commit = run.commit, "run started");
+        let fail = |reason: &str| {
+            let mut output = lock(output);
+            output.flush();
+            output.push(format!("shoal: error: {reason}\n").as_bytes());
+            Some(false)
+        };
+        if let Some(reason) = &checkout.head.rejection {
+            return fail(reason);
+        }
+        if authz::find(&self.store.latest(), proof).is_none() {
+            return fail(
+                "the user of this stack's runs was removed or has expired: follow again with another --user",
+            );
+        }
+        let caller = Caller { kind: CallerKind::Person(proof), addr: None };
+        let collect = |(BuildOutput::Stdout(bytes) | BuildOutput::Stderr(bytes))| lock(output).push(&bytes);
+        match timeout(RUN_TIMEOUT, checkout.run(&self.stack, source, deploy_args(run), caller, collect)).await
+        {
+            Ok(Ok(code)) => Some(code == 0),
+            Ok(Err(BuildRunError::Stopping | BuildRunError::Canceled)) => None,
+            Ok(Err(error)) => fail(&full_chain(&error)),
+            Err(_) => fail("the run exceeded the limit of one hour; a release that it has started continues"),
+        }
+    }
+
+    async fn finish(&self, token: TokenDigest, has_succeeded: bool, output: &Mutex<OutputBuffer>) {
+        info!(stack = %self.stack, has_succeeded, "run ended");
+        lock(output).flush();
+        let output = lock(output).output().clone();
+        let end = if has_succeeded { RunState::Succeeded } else { RunState::Failed }(Clock::wall());
+        loop {
+            let Some(source) = runs::finish(&self.store.latest(), token, end, output.clone()) else { return };
+            if self.commit(source).await {
+                return;
+            }
+        }
+    }
+
+    async fn record_idle(&mut self, source: &Source, known_hosts: &str) {
+        self.failures = 0;
+        let fetched = runs::fetched(source, known_hosts);
+        if fetched != *source {
+            self.commit(fetched).await;
+        }
+    }
+
+    async fn record_failure(&mut self, source: &Source, reason: String, checkout_time: Duration) {
+        self.failures += 1;
+        if self.failures == 1 {
+            warn!(stack = %self.stack, error = reason, "cannot fetch a stack's repository");
+        }
+        self.next_poll = Instant::now() + runs::retry_delay(self.failures, checkout_time);
+        let failed = runs::fetch_failed(source, reason, Clock::wall());
+        if failed != *source {
+            self.commit(failed).await;
+        }
+    }
+
+    /// Stores a source, unless it has changed since it was read.
+    async fn commit(&self, source: Source) -> bool {
+        let change = sources::store(&self.store.latest(), &self.stack, source);
+        match self.store.propose(Transaction::of(vec![change])).await {
+            Ok(_) => return true,
+            Err(ProposeError::Refused(_)) => {}
+            Err(error) => {
+                warn!(stack = %self.stack, %error, "cannot store a stack's source");
+                sleep(PROPOSAL_RETRY).await;
+            }
+        }
+        false
+    }
+}
+
+/// With `changed`, an unrelated commit cannot upgrade an image whose tag has moved.
+fn deploy_args(Run { request, subject, .. }: &Run) -> Vec<String> {
+    let resolve =
+        if request.trigger == Trigger::Sync { "--resolve-image=always" } else { "--resolve-image=changed" };
+    let overwrite = request.overwrites_project_files.then_some("--overwrite-project-files");
+    let message = format!("--message={subject}");
+    let args = ["deploy", "--rollback-on-failure", "--progress=plain", resolve, &message];
+    args.into_iter().chain(overwrite).map(str::to_owned).collect()
+}

@@ -1,0 +1,115 @@
+//! `stack env`.
+
+use super::{
+    Session,
+    follow::{RunError, Waiter},
+    release,
+    source::{self, rejection},
+};
+use crate::{
+    args::stack_sources::{EnvChangeArgs, EnvCommand, EnvSetArgs},
+    client::Client,
+    commands::retry::until_over,
+    error::{CliError, ComposeErrors},
+    output::quote,
+    terminal,
+};
+use proto::{
+    model::Problems,
+    wire::{EditStackRequest, release::State},
+};
+use std::{collections::HashMap, env, path::PathBuf};
+
+/// Runs a subcommand.
+pub async fn run(session: &Session, command: EnvCommand) -> Result<(), CliError> {
+    match command {
+        EnvCommand::Set(args) => change(session, &args.change, variables(&args)?, Vec::new()).await,
+        EnvCommand::Rm(args) => change(session, &args.change, HashMap::new(), args.names).await,
+        EnvCommand::Ls(args) => {
+            let source = source::get(&session.client().await?, args.stack).await?;
+            Ok(source.variables.iter().try_for_each(|name| session.printer.line(name))?)
+        }
+    }
+}
+
+/// Reads env files, of which a later one takes precedence.
+pub(super) fn read_files(paths: &[PathBuf]) -> Result<HashMap<String, String>, CliError> {
+    let mut variables = HashMap::new();
+    for path in paths {
+        let name = path.to_string_lossy();
+        let text = if name == "-" { terminal::read_text() } else { compose::text::read(path) };
+        let text =
+            text.map_err(|error| Problems::one("--env-file", format!("cannot read {name:?}: {error}")))?;
+        let parsed = compose::parse_stored_variables(&name, &text, &|name| env::var(name).ok());
+        variables.extend(parsed.map_err(ComposeErrors)?);
+    }
+    Ok(variables)
+}
+
+fn variables(args: &EnvSetArgs) -> Result<HashMap<String, String>, CliError> {
+    let (mut variables, mut problems) = (read_files(&args.env_files)?, Problems::default());
+    for text in &args.variables {
+        match text.split_once('=') {
+            Some((name, value)) => drop(variables.insert(name.to_owned(), value.to_owned())),
+            None => match env::var(text) {
+                Ok(value) => drop(variables.insert(text.clone(), value)),
+                Err(_) => {
+                    problems.add(text.as_str(), "it is not in the environment: export it, or use NAME=VALUE")
+                }
+            },
+        }
+    }
+    if variables.is_empty() && args.variables.is_empty() {
+        problems.add("--env-file", "it has no variables: specify a file with NAME=VALUE lines");
+    }
+    Ok(problems.finish(variables)?)
+}
+
+async fn change(
+    session: &Session,
+    args: &EnvChangeArgs,
+    set: HashMap<String, String>,
+    unset: Vec<String>,
+) -> Result<(), CliError> {
+    let request = EditStackRequest {
+        stack: args.stack.clone(),
+        set,
+        unset,
+        dry_run: args.dry_run,
+        ..Default::default()
+    };
+    let client = session.client().await?;
+    let response = client.sources().edit_stack(request).await.map_err(rejection)?.into_inner();
+    if response.differs {
+        session.printer.line(quote::escaped_lines(&response.changes).trim_end())?;
+    } else if args.dry_run {
+        session.printer.line("nothing would change")?;
+    }
+    response.warnings.iter().for_each(|warning| session.printer.warning(warning));
+    if response.run > 0 {
+        Waiter::new(session, &response.stack, response.run, &args.wait).run(client).await
+    } else if response.release > 0 && !args.wait.is_detached() {
+        await_release(session, client, response.stack, response.release).await
+    } else {
+        Ok(())
+    }
+}
+
+async fn await_release(
+    session: &Session,
+    mut client: Client,
+    stack: String,
+    number: u64,
+) -> Result<(), CliError> {
+    let ended = until_over(session, &mut client, async |client| {
+        let release = release::list(client, &stack).await?.into_iter().find(|it| it.number == number);
+        Ok(Some(release.unwrap_or_default()).filter(|release| release.state() != State::Running))
+    });
+    let release = ended.await?;
+    let outcome = match &release.failure {
+        _ if release.state() == State::Succeeded => return Ok(()),
+        Some(failure) => format!("failed: {}: {}", failure.service, failure.reason),
+        None => "was superseded by a newer one".to_owned(),
+    };
+    Err(RunError::Release { stack, number, outcome }.into())
+}

@@ -1,0 +1,211 @@
+//! `stack follow`, `stack sync` and `stack unfollow`, and waiting for a run.
+
+use super::{Session, env, source::rejection};
+use crate::{
+    args::{
+        service::WaitArgs,
+        stack_sources::{FollowArgs, SyncArgs, UnfollowArgs},
+    },
+    client::Client,
+    commands::{registry::read_password, retry::until_over},
+    error::CliError,
+    terminal,
+};
+use docker_core::words::short_commit;
+use proto::{
+    model::Problems,
+    wire::{
+        FollowStackRequest, GetStackSourceRequest, GitSource, StackRun, StackSource, StackSourceName,
+        SyncStackRequest, stack_run::State,
+    },
+};
+use std::time::{Duration, Instant};
+
+/// How long `stack follow` waits for the user to add a deploy key.
+const KEY_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The reason why a requested run has not deployed its stack.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum RunError {
+    #[error(
+        "cannot fetch the repository of stack {stack}: {cause}\nthe leader keeps retrying: fix the access, or run 'shoal stack \
+         follow' again with other options"
+    )]
+    Fetch { stack: String, cause: String },
+    #[error(
+        "run {number} of stack {stack} failed{cause}\npush a fix, or retry with 'shoal stack sync {stack}'"
+    )]
+    Failed { stack: String, number: u64, cause: String },
+    #[error("run {number} of stack {stack} was canceled by another change: see 'shoal stack source {stack}'")]
+    Canceled { stack: String, number: u64 },
+    #[error("release {number} of stack {stack} {outcome}: see 'shoal stack history {stack}'")]
+    Release { stack: String, number: u64, outcome: String },
+}
+
+/// Makes a stack follow a repository, and waits for the first run.
+pub async fn follow(session: &Session, args: FollowArgs) -> Result<(), CliError> {
+    let mut problems = Problems::default();
+    let read = |path| compose::text::read(path).map_err(|error| format!("cannot read {path:?}: {error}"));
+    let ca_pem =
+        args.ca_file.as_ref().and_then(|path| problems.take("--ca-file", read(path))).unwrap_or_default();
+    let password = if args.password_stdin { read_password(session, true)? } else { String::new() };
+    let ssh_key =
+        if args.ssh_key_stdin { terminal::read_text().map_err(CliError::Stdin)? } else { String::new() };
+    // In the request, an empty value keeps the stored one, or selects the default.
+    for (flag, is_empty) in [
+        ("--password-stdin", args.password_stdin && password.is_empty()),
+        ("--ssh-key-stdin", args.ssh_key_stdin && ssh_key.is_empty()),
+        ("--user", args.user.as_deref() == Some("")),
+    ] {
+        if is_empty {
+            problems.add(flag, "the value is empty: supply one, or omit the option");
+        }
+    }
+    problems.finish(())?;
+    let request = FollowStackRequest {
+        stack: args.stack,
+        url: args.url,
+        files: args.files,
+        profiles: args.profiles,
+        user: args.user.unwrap_or_default(),
+        password,
+        ssh_key,
+        ca_pem,
+        variables: env::read_files(&args.env_files)?,
+        force: args.force,
+        reset_host_keys: args.reset_host_keys,
+    };
+    let client = session.client().await?;
+    let source = client.sources().follow_stack(request).await.map_err(rejection)?.into_inner();
+    let git = source.git.unwrap_or_default();
+    if !git.deploy_key.is_empty() {
+        session.printer.line(&format!("Deploy key: {}", git.deploy_key))?;
+    }
+    if git.webhook_url.is_empty() {
+        session.printer.note("shoal: note: the leader polls every minute; a webhook needs 'shoal swarm update --dashboard HOST'");
+    } else {
+        session.printer.line(&format!("Webhook:    {}", git.webhook_url))?;
+    }
+    let awaits_key = !git.deploy_key.is_empty() && git.host_keys.is_empty();
+    let mut waiter = Waiter::new(session, &source.stack, git.requested_run, &args.wait);
+    waiter.key_deadline = awaits_key.then(|| Instant::now() + KEY_TIMEOUT);
+    waiter.host_keys = Some(git.host_keys);
+    waiter.run(client).await
+}
+
+/// Requests a run, and waits for it.
+pub async fn sync(session: &Session, args: SyncArgs) -> Result<(), CliError> {
+    let client = session.client().await?;
+    let request =
+        SyncStackRequest { stack: args.stack, overwrite_project_files: args.overwrite_project_files };
+    let source = client.sources().sync_stack(request).await.map_err(rejection)?.into_inner();
+    Waiter::new(session, &source.stack, source.git.map_or(0, |git| git.requested_run), &args.wait)
+        .run(client)
+        .await
+}
+
+/// Ends following.
+pub async fn unfollow(session: &Session, args: UnfollowArgs) -> Result<(), CliError> {
+    let mut sources = session.client().await?.sources();
+    let source = sources.unfollow_stack(StackSourceName { stack: args.stack }).await.map_err(rejection)?;
+    Ok(session.printer.line(&source.get_ref().stack)?)
+}
+
+/// Waits for one run, and prints its output.
+pub(super) struct Waiter<'a> {
+    session: &'a Session,
+    stack: &'a str,
+    number: u64,
+    args: &'a WaitArgs,
+    /// Until then, a failed fetch means that the deploy key is not added yet.
+    key_deadline: Option<Instant>,
+    has_asked_for_key: bool,
+    /// The keys that were pinned before, if new ones are printed.
+    host_keys: Option<Vec<String>>,
+    /// The start of the attempt that is being printed, and the end of its printed output.
+    printed: Option<(i64, u64)>,
+}
+
+impl<'a> Waiter<'a> {
+    pub fn new(session: &'a Session, stack: &'a str, number: u64, args: &'a WaitArgs) -> Self {
+        Self {
+            session,
+            stack,
+            number,
+            args,
+            key_deadline: None,
+            has_asked_for_key: false,
+            host_keys: None,
+            printed: None,
+        }
+    }
+
+    pub async fn run(mut self, mut client: Client) -> Result<(), CliError> {
+        if self.args.is_detached() {
+            return Ok(());
+        }
+        let request = GetStackSourceRequest { stack: self.stack.to_owned(), first_run: self.number };
+        let outcome = until_over(self.session, &mut client, async |client| {
+            Ok(self.observe(client.sources().get_stack_source(request.clone()).await?.into_inner()))
+        });
+        Ok(outcome.await??)
+    }
+
+    /// Returns the outcome, once there is one.
+    fn observe(&mut self, source: StackSource) -> Option<Result<(), RunError>> {
+        let (stack, number, git) = (self.stack.to_owned(), self.number, source.git.unwrap_or_default());
+        let run = git.runs.iter().find(|run| run.number == number);
+        if let Some(run) = run {
+            self.print(&git, run);
+        }
+        match run.map(|run| (run.state(), run)) {
+            Some((State::Succeeded, _)) => Some(Ok(())),
+            Some((State::Failed, run)) => {
+                let cause = if self.args.quiet { format!(":\n{}", run.error) } else { String::new() };
+                Some(Err(RunError::Failed { stack, number, cause }))
+            }
+            Some((State::Canceled | State::Unspecified, _)) => {
+                Some(Err(RunError::Canceled { stack, number }))
+            }
+            None if git.requested_run != number => Some(Err(RunError::Canceled { stack, number })),
+            _ if git.fetch_error.is_empty() => None,
+            _ if self.key_deadline.is_some_and(|deadline| Instant::now() < deadline) => {
+                if !std::mem::replace(&mut self.has_asked_for_key, true) {
+                    self.session.printer.note(&format!(
+                        "Add the deploy key to the repository, with read access. Waiting for up to 10 minutes.\nLast attempt: {}",
+                        git.fetch_error
+                    ));
+                }
+                None
+            }
+            _ => Some(Err(RunError::Fetch { stack, cause: git.fetch_error.clone() })),
+        }
+    }
+
+    fn print(&mut self, git: &GitSource, run: &StackRun) {
+        let printer = &self.session.printer;
+        if let Some(known) = self.host_keys.take() {
+            git.host_keys
+                .iter()
+                .filter(|key| !known.contains(key))
+                .for_each(|key| printer.note(&format!("Pinned the host key {key}")));
+        }
+        if self.args.quiet {
+            return;
+        }
+        let end = match self.printed {
+            Some((started_at, end)) if started_at == run.started_at => end,
+            _ => {
+                printer.note(&format!("Run {}: {} {}", run.number, short_commit(&run.commit), run.subject));
+                0
+            }
+        };
+        if run.output_offset > end {
+            printer.note(&format!("[{} bytes are omitted]", run.output_offset - end));
+        }
+        let new = run.output.get(end.saturating_sub(run.output_offset) as usize..).unwrap_or_default();
+        new.lines().for_each(|line| printer.note(line));
+        self.printed = Some((run.started_at, end.max(run.output_offset + run.output.len() as u64)));
+    }
+}

@@ -1,0 +1,94 @@
+//! The description of a stack's source.
+
+use super::{quote::one_line, table, times};
+use docker_core::{times::rfc3339, words};
+use proto::wire::{StackRun, StackSource};
+use serde_json::{Value, json};
+
+/// Returns the settings, the runs, and the output of the last run.
+pub fn describe(source: &StackSource, now_ms: i64) -> String {
+    let git = source.git.clone().unwrap_or_default();
+    let kind = match (&source.git, source.has_text) {
+        (Some(_), _) => git.url.as_str(),
+        (None, true) if source.is_suspended => "a file from the dashboard, which was rolled back",
+        (None, true) => "a file from the dashboard",
+        (None, false) => "none: a client deploys the stack",
+    };
+    let facts = [
+        ("Source", kind.to_owned()),
+        ("State", words::source_state(source)),
+        ("Error", git.fetch_error.clone()),
+        ("Files", git.files.join(", ")),
+        ("Profiles", git.profiles.join(", ")),
+        ("User", git.user.clone()),
+        ("Variables", source.variables.join(", ")),
+        ("Webhook", git.webhook_url.clone()),
+        ("Deploy key", git.deploy_key.clone()),
+    ];
+    let facts = facts.into_iter().chain(git.host_keys.iter().map(|key| ("Host key", key.clone())));
+    let line = |(name, value): (&str, String)| format!("{:12}{}\n", format!("{name}:"), one_line(&value));
+    let mut text: String = facts.filter(|(_, value)| !value.is_empty()).map(line).collect();
+    if let Some(last) = git.runs.last() {
+        let rows: String = git.runs.iter().rev().map(|run| row(run, now_ms)).collect();
+        text += &format!(
+            "\n{}",
+            table::align(&format!("RUN\tSTARTED\tTRIGGER\tCOMMIT\tOUTCOME\tRELEASE\tSUBJECT\n{rows}"))
+        );
+        let output = if last.output.is_empty() { &last.error } else { &last.output };
+        if !output.is_empty() {
+            text += &format!("\nOutput of run {}:\n{}\n", last.number, output.trim_end());
+        }
+    }
+    text
+}
+
+fn row(run: &StackRun, now_ms: i64) -> String {
+    let cells = [
+        run.number.to_string(),
+        times::ago(run.started_at, now_ms),
+        words::run_trigger(run.trigger()).to_owned(),
+        words::short_commit(&run.commit),
+        words::run(run.state()).to_owned(),
+        if run.release > 0 { run.release.to_string() } else { String::new() },
+        one_line(&run.subject),
+    ];
+    cells.join("\t") + "\n"
+}
+
+/// Returns the document of `--format json`.
+pub fn json(source: &StackSource) -> Value {
+    let run = |run: &StackRun| {
+        json!({
+            "Number": run.number,
+            "State": words::run(run.state()),
+            "Trigger": words::run_trigger(run.trigger()),
+            "Commit": run.commit,
+            "Subject": run.subject,
+            "StartedAt": rfc3339(run.started_at),
+            "EndedAt": (run.ended_at > 0).then(|| rfc3339(run.ended_at)),
+            "Release": (run.release > 0).then_some(run.release),
+            "Error": run.error,
+            "Output": run.output,
+        })
+    };
+    let git = source.git.as_ref().map(|git| {
+        json!({
+            "URL": git.url,
+            "Files": git.files,
+            "Profiles": git.profiles,
+            "User": git.user,
+            "DeployKey": git.deploy_key,
+            "HostKeys": git.host_keys,
+            "Webhook": git.webhook_url,
+            "FetchError": git.fetch_error,
+            "Runs": Vec::from_iter(git.runs.iter().map(run)),
+        })
+    });
+    json!({
+        "Stack": source.stack,
+        "Variables": source.variables,
+        "HasFile": source.has_text,
+        "Suspended": source.is_suspended,
+        "Git": git,
+    })
+}

@@ -1,0 +1,71 @@
+//! The form that makes a stack follow a Git repository.
+
+use super::deploy;
+use crate::{
+    api::Api,
+    http::response::Response,
+    page::Page,
+    params::Params,
+    ui::{self, Context},
+};
+use maud::{Markup, html};
+use proto::wire::FollowStackRequest;
+use tonic::Status;
+
+/// Links to the form, for a stack or, with an empty name, for a new one.
+pub fn button(cx: &Context, stack: &str) -> Markup {
+    let params = if stack.is_empty() { Params::default() } else { Params::default().with("name", stack) };
+    html! { @if cx.caller.may_open(&Page::Follow) { a.button href=(params.url(&Page::Follow.url())) { "Deploy from Git" } } }
+}
+
+pub fn view(cx: &Context) -> Markup {
+    html! {
+        (cx.heading("The cluster builds and deploys the Compose file of a repository, now and after each push.", ui::nothing()))
+        form #follow-git .fields hx-post="follow" hx-target="#follow-error" hx-disable="#follow-submit" hx-morph-skip spellcheck="false"
+            autocapitalize="off" autocomplete="off" {
+            label.field { "Stack name" input name="name" value=(cx.params.get("name")) required; }
+            div.field {
+                label.field {
+                    "Repository"
+                    input name="url" placeholder="git@git.example:team/shop.git#main" required aria-describedby="url-help";
+                }
+                p.detail #url-help { "Append #BRANCH or #BRANCH:DIRECTORY. For an SSH URL, the next page shows a deploy key to add." }
+            }
+            label.field { "Password or token" input type="password" name="password" placeholder="Only for a private HTTPS URL" autocomplete="new-password"; }
+            (deploy::variables_field("Variables"))
+            details {
+                summary { "More options" }
+                div.fields {
+                    label.field { "Compose files" input name="files" placeholder="compose.yaml, production.yaml"; }
+                    label.field { "Profiles" input name="profiles" placeholder="jobs, debug"; }
+                    @if cx.caller.is_admin() {
+                        label.field { "Deploy as user" input name="user" placeholder="Default: an operator of this stack"; }
+                    }
+                    label.checkbox { input type="checkbox" name="force"; "Remove services of an existing stack that the repository lacks" }
+                }
+            }
+            div #follow-error {}
+            div.buttons { button #follow-submit .button.primary { "Deploy" } }
+        }
+    }
+}
+
+pub async fn submit(api: &Api, form: &Params) -> Result<Response, Status> {
+    let text = |name| form.get(name).trim().to_owned();
+    let list = |name| {
+        form.get(name).split(',').map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect()
+    };
+    let request = FollowStackRequest {
+        stack: text("name"),
+        url: text("url"),
+        files: list("files"),
+        profiles: list("profiles"),
+        user: text("user"),
+        password: form.get("password").to_owned(),
+        variables: deploy::variables(form)?,
+        force: !form.get("force").is_empty(),
+        ..Default::default()
+    };
+    let source = api.follow_stack(request).await.map_err(deploy::explain)?;
+    Ok(Response::navigate(&Page::StackSource(source.stack).url()))
+}

@@ -1,0 +1,135 @@
+//! The source of a stack: its repository with the runs and their output, its Compose file, and its variables.
+
+use super::follow;
+use crate::{
+    actions::{Action, Kind},
+    api::Api,
+    page::Page,
+    ui::{self, Context, Tone, format::sentence, icon::Icon},
+};
+use docker_core::words;
+use maud::{Markup, html};
+use proto::{
+    model::git::GitUrl,
+    wire::{GetStackSourceRequest, GitSource, StackRun, StackSource, stack_run::State},
+};
+use tonic::{Code, Status};
+
+/// Fetches a source. Returns `None` if the stack is unknown, or the managers are older.
+pub async fn get(api: &Api, stack: &str) -> Result<Option<StackSource>, Status> {
+    match api.get_stack_source(GetStackSourceRequest { stack: stack.to_owned(), first_run: 0 }).await {
+        Err(error) if matches!(error.code(), Code::NotFound | Code::Unimplemented) => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+/// Renders the state of a followed repository.
+pub fn badge(source: &StackSource) -> Markup {
+    let Some(git) = &source.git else { return ui::nothing() };
+    let tone = match git.runs.last().map(StackRun::state) {
+        _ if source.is_suspended || !git.fetch_error.is_empty() => Tone::Warning,
+        Some(state) if git.requested_run == 0 => tone(state),
+        _ => Tone::Busy,
+    };
+    tone.badge(&words::source_state(source))
+}
+
+pub fn view(cx: &Context, source: &StackSource) -> Markup {
+    let variables = html! { ul.chips { @for name in &source.variables { li { code { (name) } } } } };
+    html! {
+        @if let Some(git) = &source.git {
+            (repository(cx, source, git))
+            @if !git.runs.is_empty() { (ui::section("Runs", runs(cx, source, git))) }
+        } @else if !source.has_text {
+            (ui::empty_state(Icon::File, "The cluster has no source for this stack", html! {
+                p.muted { "A client deploys it. Follow its repository, or edit the stack and paste its file." }
+                @if cx.caller.may_change(&source.stack) { (follow::button(cx, &source.stack)) }
+            }))
+        } @else if source.is_suspended {
+            (ui::notice(Tone::Warning, "The stack was rolled back after this file was deployed, so it differs from what runs."))
+        }
+        @if !source.variables.is_empty() { (ui::section("Variables", variables)) }
+        @if !source.text.is_empty() {
+            (ui::section("Compose file", html! { pre.card.file tabindex="0" { "\n" (source.text) } }))
+        } @else if source.has_text {
+            (ui::detail("Only operators can read the Compose file."))
+        }
+    }
+}
+
+fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Markup {
+    let may_change = cx.caller.may_change(&source.stack);
+    let facts = [
+        ("Repository", ui::code(&git.url)),
+        ("State", badge(source)),
+        ("Files", ui::text(git.files.join(", "))),
+        ("Profiles", ui::text(git.profiles.join(", "))),
+        ("User", ui::text(&git.user)),
+    ];
+    let needs_key = !git.deploy_key.is_empty() && git.host_keys.is_empty();
+    html! {
+        @if !git.fetch_error.is_empty() {
+            (ui::notice(Tone::Warning, html! {
+                p {
+                    @if needs_key { "Add the deploy key below to the repository, with read access. " } @else { "The repository cannot be fetched. " }
+                    "The cluster keeps retrying."
+                }
+                (ui::detail(&sentence(&git.fetch_error)))
+            }))
+        }
+        (ui::facts(&facts))
+        details #access .card.access open[git.runs.is_empty()] {
+            summary { "Deploy key and webhook" }
+            div.fields {
+                (copyable("Deploy key", &git.deploy_key))
+                (copyable("Webhook", &git.webhook_url))
+                @if git.webhook_url.is_empty() && may_change {
+                    (ui::detail("The cluster polls every minute. A webhook needs the hosted dashboard."))
+                }
+                @for key in &git.host_keys { p.detail { "Pinned host key: " code { (key) } } }
+                div.buttons { (Action::new(Kind::UnfollowStack, &source.stack).button_if(may_change)) }
+            }
+        }
+    }
+}
+
+fn copyable(label: &str, value: &str) -> Markup {
+    html! { @if !value.is_empty() { div.field { (label) (ui::copyable(value, label)) } } }
+}
+
+fn runs(cx: &Context, source: &StackSource, git: &GitSource) -> Markup {
+    let url = git.url.parse::<GitUrl>().ok();
+    html! {
+        @for (index, run) in git.runs.iter().rev().enumerate() {
+            article.card.revision id={ "run-" (run.number) } {
+                header {
+                    strong { "Run " (run.number) }
+                    (tone(run.state()).badge(words::run(run.state())))
+                    a href=[url.as_ref().map(|url| url.commit_page(&run.commit))] rel="noreferrer" { (ui::code(&words::short_commit(&run.commit))) }
+                    span.muted { (words::run_trigger(run.trigger())) }
+                    @if run.release > 0 {
+                        a href={ (Page::Stack(source.stack.clone()).url()) "#release-" (run.release) } { "Release " (run.release) }
+                    }
+                    (cx.time(run.started_at))
+                }
+                (ui::detail(&run.subject))
+                @let output = if run.output.is_empty() { &run.error } else { &run.output };
+                @if !output.is_empty() {
+                    details open[index == 0] {
+                        summary { @if run.output_offset > 0 { "End of the output" } @else { "Output" } }
+                        div.console.output tabindex="0" { pre { "\n" (output) } }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn tone(state: State) -> Tone {
+    match state {
+        State::Running => Tone::Busy,
+        State::Succeeded => Tone::Good,
+        State::Failed => Tone::Bad,
+        State::Canceled | State::Unspecified => Tone::Neutral,
+    }
+}
