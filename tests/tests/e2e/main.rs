@@ -48,6 +48,7 @@ mod external_ca;
 mod failover;
 mod faults;
 mod forwarding;
+mod git;
 mod health;
 mod histories;
 mod hooks;

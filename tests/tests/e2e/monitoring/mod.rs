@@ -12,7 +12,7 @@ use std::process::Child;
 use tests::cluster::{SOON, TestCluster};
 
 /// A process that is killed when this is dropped.
-struct Background(Child);
+pub(crate) struct Background(Child);
 
 impl Drop for Background {
     fn drop(&mut self) {

@@ -44,8 +44,6 @@ pub struct Receivers<'a> {
 impl<'a> Receivers<'a> {
     /// Starts the servers, and creates and tests their channels.
     pub fn start(cluster: &'a TestCluster, binary: &Path) -> Result<Self> {
-        let loopback = || Command::new("ip").args(["link", "set", "lo", "up"]).status();
-        ensure!(inside(&cluster.outside(), loopback)??.success());
         let [http, smtp] = [8090, 8025].map(|port| SocketAddr::from((cluster.outside_addr(), port)));
         fs::write(cluster.dir().join("ntfy.yml"), "visitor-request-limit-burst: 100000\n")?;
         let mut ntfy = Command::new(binary);
@@ -133,7 +131,15 @@ impl<'a> Receivers<'a> {
     }
 }
 
-fn serve(cluster: &TestCluster, name: &str, mut command: Command, address: SocketAddr) -> Result<Background> {
+/// Starts a server on the host outside the cluster, and waits until it listens.
+pub fn serve(
+    cluster: &TestCluster,
+    name: &str,
+    mut command: Command,
+    address: SocketAddr,
+) -> Result<Background> {
+    let loopback = || Command::new("ip").args(["link", "set", "lo", "up"]).status();
+    ensure!(inside(&cluster.outside(), loopback)??.success());
     let log = File::create(cluster.dir().join(format!("{name}.log")))?;
     command.env_clear().current_dir(cluster.dir()).stdout(log);
     let server = Background(inside(&cluster.outside(), || command.spawn())??);

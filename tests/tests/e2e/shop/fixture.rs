@@ -26,7 +26,7 @@ const HOST: &str = "shop.localhost";
 pub struct Shop<'a> {
     pub cluster: &'a TestCluster,
     /// The operator's copy of `deploy/shop`.
-    project: PathBuf,
+    pub(super) project: PathBuf,
     /// The pictures that were uploaded, by product.
     pictures: BTreeMap<String, String>,
     /// The number of migrations that must have run.

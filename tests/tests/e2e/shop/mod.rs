@@ -1,6 +1,8 @@
 //! The life of the Compose application in `deploy/shop`. To extend it, add a stage.
 
 pub(crate) mod fixture;
+mod gitea;
+mod pushes;
 mod releases;
 
 use anyhow::{Context, Result, ensure};

@@ -113,7 +113,7 @@ pub fn run_a_command(shop: &Shop<'_>) -> Result<()> {
 }
 
 /// Runs `action` while a client requests a page that needs the database. Fails if any request does.
-fn under_load(shop: &Shop<'_>, action: impl FnOnce() -> Result<()>) -> Result<()> {
+pub fn under_load(shop: &Shop<'_>, action: impl FnOnce() -> Result<()>) -> Result<()> {
     thread::scope(|scope| {
         let (stop, stopped) = mpsc::channel::<()>();
         let client = scope.spawn(move || -> Result<()> {
@@ -151,7 +151,7 @@ fn history_row(shop: &Shop<'_>, message: &str) -> Result<String> {
 
 /// Returns the leader, after moving the leadership off the node of web: web resolves `db` for each request, and its node's
 /// daemon is the DNS server.
-fn leader_without_web(cluster: &TestCluster) -> Result<String> {
+pub fn leader_without_web(cluster: &TestCluster) -> Result<String> {
     await_three_managers(cluster)?;
     let leader = leader_via(cluster, "m1")?;
     if cluster.running("shop_web")?.iter().all(|(_, node, _)| *node != leader) {
@@ -163,7 +163,7 @@ fn leader_without_web(cluster: &TestCluster) -> Result<String> {
 }
 
 /// Starts the daemon of a former leader once another manager leads.
-fn restart_as_follower(cluster: &TestCluster, node: &str) -> Result<()> {
+pub fn restart_as_follower(cluster: &TestCluster, node: &str) -> Result<()> {
     let other = if node == "m1" { "w1" } else { "m1" };
     cluster.wait_until("another manager leads", SOON, || Ok(leader_via(cluster, other)? != node))?;
     cluster.on(cluster.node(node).start())?;
