@@ -68,7 +68,7 @@ pub fn parse(
 
 /// Parses the variables that a user stores for a stack. Unlike in [`parse`], nothing is omitted or becomes empty.
 pub fn parse_stored(file: &str, text: &str, outer: Lookup) -> Result<Vec<(String, String)>, Vec<Finding>> {
-    let report = Report::requiring_variables();
+    let report = Report::unattended();
     let variables = parse(file, text, outer, &|_| None, &report);
     let mut scanner = Scanner { rest: text, line: 1 };
     while let Some(line) = scanner.next_statement() {

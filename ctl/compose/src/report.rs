@@ -49,7 +49,7 @@ pub struct Report {
     /// The variable values to redact from quotes at any location.
     known_values: RefCell<KnownValues>,
     values: Cell<usize>,
-    requires_variables: bool,
+    pub(crate) is_unattended: bool,
 }
 
 impl fmt::Debug for Report {
@@ -63,10 +63,10 @@ impl fmt::Debug for Report {
 }
 
 impl Report {
-    /// Returns a report in which an unset variable without a default is an error. It is for files that the cluster deploys,
-    /// where no user reads a warning before a password becomes empty.
-    pub fn requiring_variables() -> Self {
-        Self { requires_variables: true, ..Self::default() }
+    /// Returns a report for files that the cluster deploys. An unset variable without a default is then an error, because no user
+    /// reads a warning before a password becomes empty. So is a path that depends on a client's directories.
+    pub fn unattended() -> Self {
+        Self { is_unattended: true, ..Self::default() }
     }
 
     /// Notes an error. Of a text whose variables are not filled in nothing else can be said.
@@ -90,7 +90,7 @@ impl Report {
     /// Reports an unset variable, once for each name.
     pub(crate) fn unset_variable(&self, place: &SourceLocation, path: &KeyPath, name: &str) {
         let is_first = self.unset.borrow_mut().insert(name.to_owned());
-        if self.requires_variables {
+        if self.is_unattended {
             if is_first {
                 let message = format!(
                     "variable {name} is not set: add it to the stack's variables, or use ${{{name}:-}}"

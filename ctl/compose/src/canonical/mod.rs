@@ -35,6 +35,25 @@ impl Home<'_> {
             _ => join(self.dir, path),
         }
     }
+
+    /// Checks the source of a bind mount in a checkout of the cluster, which is a directory in `/`. Resolving it must not yield an
+    /// unrelated path, where a service would find no data.
+    fn check_in_checkout(&self, path: &str) -> Result<(), &'static str> {
+        let Some(name) = self.dir.strip_prefix('/').and_then(|dir| dir.split('/').next()) else {
+            return Ok(());
+        };
+        let is_inside =
+            |path: &str| path.strip_prefix('/').and_then(|path| path.split('/').next()) == Some(name);
+        match path.chars().next() {
+            Some('~') if self.user.is_none() => {
+                Err("a followed stack has no home directory: write the absolute path")
+            }
+            Some('~') => Ok(()),
+            Some('/') if !is_inside(path) => Ok(()),
+            _ if is_inside(&self.path(path)) => Ok(()),
+            _ => Err("the path leaves the repository: write the absolute path, or use a named volume"),
+        }
+    }
 }
 
 /// Brings a file into its long form.
@@ -156,6 +175,20 @@ fn network(node: &mut Node, _: &KeyPath, _: &Home, _: &Report) {
 
 fn volume(node: &mut Node, path: &KeyPath, home: &Home, report: &Report) {
     network(node, path, home, report);
+    let Some(volume) = node.as_map_mut() else { return };
+    let is_local = volume.get("driver").and_then(Node::as_text).is_none_or(|driver| driver == "local");
+    let Some(options) = volume.get_mut("driver_opts").and_then(Node::as_map_mut) else { return };
+    let flags = options.get("o").and_then(Node::as_text).unwrap_or_default();
+    let is_bind = is_local && flags.split(',').any(|flag| matches!(flag, "bind" | "rbind"));
+    // An absolute path keeps its spelling, because another one would replace the volume's tasks.
+    let is_relative = |device: &&Node| device.as_text().is_some_and(|path| !path.starts_with('/'));
+    if let Some(device) = options.get("device").filter(|device| is_bind && is_relative(device)) {
+        if report.is_unattended {
+            let checked = home.check_in_checkout(device.as_text().unwrap_or_default());
+            report.take(&device.place, &path.key("driver_opts").key("device"), checked);
+        }
+        path_of(options, "device", home);
+    }
 }
 
 fn list_mut(node: &mut Node) -> Option<&mut Vec<Node>> {

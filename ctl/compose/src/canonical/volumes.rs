@@ -17,6 +17,9 @@ enum VolumeError {
 pub fn expand(service: &mut Map, path: &KeyPath, home: &Home, report: &Report) {
     let Some(Value::List(list)) = service.get_mut("volumes").map(|node| &mut node.value) else { return };
     for (nth, node) in list.iter_mut().enumerate() {
+        if let Some(source) = bind_source(node).filter(|_| report.is_unattended) {
+            report.take(&node.place, &path.nth(nth), home.check_in_checkout(source));
+        }
         match &mut node.value {
             Value::Text(text) => {
                 let unknown = |option: &str| {
@@ -37,6 +40,16 @@ pub fn expand(service: &mut Map, path: &KeyPath, home: &Home, report: &Report) {
             }
             _ => {}
         }
+    }
+}
+
+/// Returns the source of a bind mount in either syntax, as it is written.
+fn bind_source(node: &Node) -> Option<&str> {
+    match node.as_map() {
+        Some(map) => {
+            map.get("source")?.as_text().filter(|_| map.get("type").and_then(Node::as_text) == Some("bind"))
+        }
+        None => Some(node.as_text()?.split_once(':')?.0).filter(|source| source.starts_with(['/', '.', '~'])),
     }
 }
 

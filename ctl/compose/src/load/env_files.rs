@@ -62,6 +62,11 @@ impl Loader<'_> {
                 node.value = Value::Text(value);
             }
         }
+        for (key, _) in entries.iter().filter(|(_, node)| node.is_null() && self.report.is_unattended) {
+            let message =
+                format!("{} is omitted, because it has no value: add it to the stack's variables", key.text);
+            self.report.warn(&key.place, &KeyPath::root(), message);
+        }
         entries.retain(|_, node| !node.is_null());
     }
 

@@ -119,6 +119,24 @@ fn what_is_written_out_reads_as_the_same_project() {
 }
 
 #[test]
+fn only_the_relative_device_of_a_local_bind_volume_is_resolved() {
+    for (driver, flags, device, expected) in [
+        ("", "bind", "./data", "/project/data"),
+        ("driver: local,", "ro,rbind", "data", "/project/data"),
+        ("", "bind", "/srv/data/", "/srv/data/"),
+        ("", "size=1m", "tmpfs", "tmpfs"),
+        ("driver: plugin,", "bind", "data", "data"),
+    ] {
+        let text = format!(
+            "services: {{a: {{image: x}}}}\nvolumes: {{v: {{{driver} driver_opts: {{o: '{flags}', device: {device}}}}}}}"
+        );
+        let files = Fixtures([("/project/a.yml".into(), text.into())].into());
+        let project = read_with(&files, &["a.yml"], &[]).0.unwrap().project;
+        assert!(pairs(&project.volumes["v"].driver_opts).contains(&format!("device={expected}")), "{device}");
+    }
+}
+
+#[test]
 fn the_mode_of_a_file_is_written_out_in_octal_digits() {
     let mut files = files();
     let text = "services: {a: {image: x, configs: [{source: c, mode: 0444}]}}\nconfigs: {c: {content: x}}";

@@ -15,19 +15,19 @@ const DEFAULT_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose
 pub struct Disk {
     /// The results of reading pipes, which can be read only once.
     streams: RefCell<HashMap<String, io::Result<Vec<u8>>>>,
-    /// The path and the text of a file that is not on the disk.
+    /// The path and the text of a file that differs from the disk.
     substitute: Option<(String, String)>,
 }
 
 impl Disk {
-    /// Lets a stack's variables stand in for a missing `.env`, which repositories rarely track. Builds do not see the file.
+    /// Appends a stack's variables to `.env`, which the repository may lack. Builds do not see them.
     pub fn with_env_file(directory: &str, variables: &Variables) -> Self {
         let path = compose::join(directory, ".env");
-        let is_needed = !variables.0.is_empty() && !Path::new(&path).exists();
-        Self {
-            substitute: is_needed.then(|| (path, compose::format_env_file(&variables.0))),
-            ..Self::default()
-        }
+        let tracked = if Path::new(&path).exists() { text::read(&path).ok() } else { Some(String::new()) };
+        let text = tracked
+            .filter(|_| !variables.0.is_empty())
+            .map(|text| text + "\n" + &compose::format_env_file(&variables.0));
+        Self { substitute: text.map(|text| (path, text)), ..Self::default() }
     }
 }
 

@@ -65,10 +65,7 @@ pub fn read_with(args: &ProjectArgs, stack: Option<&str>, keeps_variables: bool)
     let (report, disk) = match &run {
         Some(run) => {
             let first = args.files.first().map(|file| compose::join(&files::absolute(&here, file), ".."));
-            (
-                Report::requiring_variables(),
-                Disk::with_env_file(first.as_ref().unwrap_or(&here), &run.variables),
-            )
+            (Report::unattended(), Disk::with_env_file(first.as_ref().unwrap_or(&here), &run.variables))
         }
         None => (Report::default(), Disk::default()),
     };

@@ -11,7 +11,7 @@ use crate::{
     output::quote,
     stack::{
         NAMESPACE, backups,
-        project_files::{Archive, Plan, Survey, find},
+        project_files::{Archive, Deployer, Plan, Survey, check_left_in_checkout, find},
     },
 };
 use proto::{
@@ -35,6 +35,20 @@ pub async fn plan(
     request: &mut ApplyStackRequest,
     args: &ProjectFilesArgs,
 ) -> Result<Vec<(String, Archive)>, CliError> {
+    let archives = rewrite(session, client, read, request, args).await?;
+    if read.run.is_some() {
+        check_left_in_checkout(request.spec.get_or_insert_default(), &read.checkout.directory)?;
+    }
+    Ok(archives)
+}
+
+async fn rewrite(
+    session: &Session,
+    client: &Client,
+    read: &Read,
+    request: &mut ApplyStackRequest,
+    args: &ProjectFilesArgs,
+) -> Result<Vec<(String, Archive)>, CliError> {
     let spec = request.spec.get_or_insert_default();
     let mounts = find(spec, &read.loaded.project, &read.checkout.directory);
     if mounts.is_empty() {
@@ -45,8 +59,21 @@ pub async fn plan(
     let deployed = services.filter(|it| it.labels.get(NAMESPACE) == Some(&read.stack)).collect();
     let (stack, checkout) = (read.stack.clone(), read.checkout.clone());
     let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
-    let mut survey =
-        Survey { stack, checkout, tracked: None, now_ms, mounts, deployed, cluster: Default::default() };
+    let deployer = match read.run {
+        None => Deployer::Client,
+        Some(_) if args.overwrite_project_files => Deployer::OverwritingRun,
+        Some(_) => Deployer::Run,
+    };
+    let mut survey = Survey {
+        stack,
+        checkout,
+        tracked: None,
+        now_ms,
+        mounts,
+        deployed,
+        cluster: Default::default(),
+        deployer,
+    };
     match client.inventory().inspect_project(survey.request()).await {
         Ok(response) => survey.cluster = response.into_inner(),
         // With older managers, all paths stay bind mounts.

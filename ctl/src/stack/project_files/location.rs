@@ -10,7 +10,7 @@ use proto::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 /// The client's copy of a project.
@@ -38,6 +38,20 @@ pub struct Survey {
     pub deployed: Vec<ServiceSpec>,
     /// The response to [`Survey::request`].
     pub cluster: InspectProjectResponse,
+    /// Who deploys.
+    pub deployer: Deployer,
+}
+
+/// Who deploys, which decides about a path that is bound to another checkout on a node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Deployer {
+    /// The bind mount stays, with a warning.
+    #[default]
+    Client,
+    /// It is an error if the path has tracked files, because their commits would never arrive.
+    Run,
+    /// A run with `--overwrite-project-files`, which replaces read-only bind mounts.
+    OverwritingRun,
 }
 
 /// Where a project path lives.
@@ -88,6 +102,13 @@ impl Survey {
         let inherited = self.inherit(path);
         match (self.deployed_bind(mount), inherited) {
             (_, Some(bind @ Location::Bind(_))) => bind,
+            (Some(_), None)
+                if self.deployer == Deployer::OverwritingRun
+                    && self.has_tracked(path)
+                    && self.can_send(mount) =>
+            {
+                Location::Sent
+            }
             (Some(deployed), _) => Location::Bind(if is_on_nodes { source } else { deployed }.clone()),
             // With `.:/app`, the first cache file would otherwise freeze every configuration file of the project.
             (None, Some(Location::Volume(root))) if root == "." && mount.local == Local::File => {
@@ -127,6 +148,16 @@ impl Survey {
             Location::Bind(source) => Location::Bind(child(&source, below(path, parent)?)),
             volume => volume,
         })
+    }
+
+    /// Whether Git tracks a file at or below a path, other than a placeholder for an empty directory.
+    pub(super) fn has_tracked(&self, path: &str) -> bool {
+        let is_placeholder =
+            |file: &Path| [".gitkeep", ".gitignore", ".keep"].iter().any(|name| file.ends_with(name));
+        self.tracked
+            .iter()
+            .flatten()
+            .any(|file| Path::new(".").join(file).starts_with(path) && !is_placeholder(file))
     }
 
     fn can_send(&self, mount: &ProjectMount) -> bool {

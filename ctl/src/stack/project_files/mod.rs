@@ -13,16 +13,19 @@ mod tests;
 
 pub use archive::Archive;
 pub use conflicts::undelivered;
-pub use location::{Checkout, Survey};
+pub use location::{Checkout, Deployer, Survey};
 pub use plan::Plan;
 
 use super::scoped;
 use compose::{At, model::Project};
 use proto::{
-    model::Template,
-    wire::{Mount, ServiceSpec, StackSpec, mount::Kind},
+    model::{Problems, Template},
+    wire::{ErrorObject, Mount, ServiceSpec, StackSpec, mount::Kind},
 };
-use std::{fs, io, path::Path};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 /// A bind mount whose source is in the project directory.
 #[derive(Debug, Clone)]
@@ -91,6 +94,26 @@ pub fn find(spec: &StackSpec, project: &Project, directory: &str) -> Vec<Project
         }
     }
     found
+}
+
+/// Reports the host paths of a run's spec that are still in its checkout, which no node has.
+pub fn check_left_in_checkout(spec: &StackSpec, directory: &str) -> Result<(), Problems> {
+    let root: PathBuf = Path::new(directory).components().take(2).collect();
+    let mut problems = Problems::default();
+    for service in spec.services.iter().filter_map(|it| it.spec.as_ref()) {
+        for mount in mounts_of(service) {
+            let device = mount.volume.as_ref().and_then(|volume| volume.driver_options.get("device"));
+            if Path::new(device.unwrap_or(&mount.source)).starts_with(&root) {
+                let message = format!(
+                    "the source of {} cannot be sent to the nodes: use a plain bind mount of a path in the first Compose file's \
+                     directory, a named volume, or an absolute path",
+                    mount.target
+                );
+                problems.add(&ErrorObject::new("service", &service.name), message);
+            }
+        }
+    }
+    problems.finish(())
 }
 
 fn mounts_of(service: &ServiceSpec) -> &[Mount] {

@@ -6,7 +6,7 @@ use super::{
     below, child,
     conflicts::Check,
     label,
-    location::Location,
+    location::{Deployer, Location},
     mounts_of,
 };
 use compose::{At, Report};
@@ -271,6 +271,14 @@ impl Planner<'_> {
             || self.plan.sent.get(source).is_some_and(|it| it.tracked.is_none() && it.live_nodes.is_empty());
         let warning = match location {
             Location::Bind(_) if is_delivered => return,
+            Location::Bind(_) if survey.deployer != Deployer::Client && *source != mount.mount.source && survey.has_tracked(&mount.path) => {
+                let remedy = match survey.data_paths().contains(mount.path.as_str()) {
+                    true => "mount its tracked files read-only or build them into the image",
+                    false => "switch to the repository's files with `shoal stack sync --overwrite-project-files`",
+                };
+                let cause = format!("is a bind mount of {source}, which commits do not reach: {remedy}, or write that absolute path to keep it");
+                return self.plan.fail(&mount.path, &cause);
+            }
             Location::Bind(_) if *source != mount.mount.source => {
                 format!("stays a bind mount of {source}, where it was deployed: change its contents on the node, \
                      or move them to the new path there")

@@ -31,6 +31,7 @@ struct Fixture {
     deployed: Vec<ServiceSpec>,
     tracked: Option<&'static [&'static str]>,
     overwrite: bool,
+    deployer: Deployer,
 }
 
 fn checkout() -> TempDir {
@@ -51,7 +52,14 @@ impl Fixture {
         let nodes = vec![node("a"), node("b")];
         let cluster =
             InspectProjectResponse { is_supported: true, has_host_access: true, nodes, ..Default::default() };
-        Self { dir: checkout(), cluster, deployed: Vec::new(), tracked: None, overwrite: false }
+        Self {
+            dir: checkout(),
+            cluster,
+            deployed: Vec::new(),
+            tracked: None,
+            overwrite: false,
+            deployer: Deployer::Client,
+        }
     }
 
     /// Returns a fixture at feature level 14, whose checkout tracks `site/page`.
@@ -99,7 +107,16 @@ impl Fixture {
         let mounts = find(&spec, &project, &checkout.directory);
         let (deployed, cluster) = (self.deployed.clone(), self.cluster.clone());
         let tracked = self.tracked.map(|files| files.iter().map(std::path::PathBuf::from).collect());
-        let survey = Survey { stack: "shop".into(), checkout, tracked, now_ms: 0, mounts, deployed, cluster };
+        let survey = Survey {
+            stack: "shop".into(),
+            checkout,
+            tracked,
+            now_ms: 0,
+            mounts,
+            deployed,
+            cluster,
+            deployer: self.deployer,
+        };
         let mut plan = Plan::new(&survey, &mut spec, 10_000);
         for check in std::mem::take(&mut plan.checks) {
             plan.resolve(&survey, &check, &self.cluster, self.overwrite);
@@ -364,4 +381,21 @@ fn a_bound_parent_of_a_writable_path_is_sent_unless_that_would_replace_tasks() {
         assert_eq!(fixture.deploy(&keys).0, before);
         assert_eq!(parse(fixture.deployed[0].labels.get(SENT_LABEL)).contains_key(&root), is_sent);
     }
+}
+
+#[test]
+fn a_run_never_leaves_tracked_files_on_a_nodes_old_checkout() {
+    let followed = |keys: &str, tracked, deployer| {
+        let mut fixture = Fixture::in_git();
+        let old = fixture.provide("site");
+        assert_eq!(fixture.source(keys), old);
+        (fixture.dir, fixture.tracked, fixture.deployer) = (checkout(), Some(tracked), deployer);
+        let (mounts, plan) = fixture.deploy(keys);
+        let errors: String = plan.report.errors().iter().map(ToString::to_string).collect();
+        (mounts[0].source == old, errors)
+    };
+    assert!(followed(READ_ONLY, &["site/page"], Deployer::Run).1.contains("--overwrite-project-files"));
+    assert_eq!(followed(READ_ONLY, &["site/page"], Deployer::OverwritingRun), (false, String::new()));
+    assert!(followed(WRITABLE, &["site/page"], Deployer::OverwritingRun).1.contains("commits do not reach"));
+    assert_eq!(followed(WRITABLE, &["site/.gitkeep"], Deployer::Run), (true, String::new()));
 }

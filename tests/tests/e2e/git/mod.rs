@@ -194,15 +194,19 @@ fn a_repository_is_deployed_on_push_and_reaches_only_its_stack() -> Result<()> {
     let preview = shoal(&cluster, "stack env set --dry-run app COLOR=plum")?;
     ensure!(preview.contains("~ variable COLOR\n") && preview.contains(r#""teal" -> "plum""#), "{preview}");
 
+    server.copy.write("app/.env", "COLOR=tracked\nSIZE=9")?;
+    server
+        .copy
+        .write("app/compose.yaml", &APP.replace(r#"environment: {COLOR: "${COLOR}"}"#, "env_file: .env"))?;
     server.copy.write("app/site/index", "second\n")?;
     let commit = server.copy.push("Edit the site")?;
     ensure!(
         call_webhook(&cluster, &format!("{webhook}x"))? == 404 && call_webhook(&cluster, &webhook)? == 204
     );
     await_run(&cluster, "app", &commit, "succeeded")?;
-    ensure!(in_task("echo $COLOR $(cat /site/index)")? == "teal second\n");
+    ensure!(in_task("echo $COLOR $SIZE $(cat /site/index)")? == "teal 9 second\n");
     await_output(&cluster, "stack history app", &[&commit[..8], " git ", "Edit the site"])?;
-    ensure!(cluster.shoal(&["stack", "source", "--file", "app"])? == APP);
+    ensure!(cluster.shoal(&["stack", "source", "--file", "app"])?.contains("env_file: .env"));
 
     reject_broken_commits(&server)?;
     ensure!(printed(&cluster, "status")?.contains("did not deploy commit"));
@@ -246,6 +250,15 @@ fn reject_broken_commits(server: &Server<'_>) -> Result<()> {
     for (text, expected) in [
         (format!("services: {{web: {{env_file: {of_manager}}}}}"), missing),
         ("include: [/usr/lib/os-release]".into(), missing),
+        ("services: {web: {volumes: ['~/data:/data']}}".into(), "no home directory"),
+        ("services: {web: {volumes: ['../../data:/data']}}".into(), "leaves the repository"),
+        ("services: {web: {volumes: ['../data:/data']}}".into(), "cannot be sent"),
+        ("services: {web: {volumes: ['./link:/data:ro']}}".into(), "cannot be sent"),
+        (
+            "{services: {web: {volumes: ['bound:/data']}}, volumes: {bound: {driver_opts: {type: none, o: bind, device: ./site}}}}"
+                .into(),
+            "cannot be sent",
+        ),
         ("services: {web: {env_file: link}}".into(), missing),
         ("secrets: {stolen: {file: /tmp/key}}".into(), missing),
         ("secrets: {stolen: {file: ../../../request.json}}".into(), missing),

@@ -6,9 +6,8 @@ use crate::{
     stack::{backups, contents, external_volumes, implicit_volumes, replication, stack_spec},
 };
 use compose::{
-    At, Files, KeyPath, Node, Report, Source, SourceLocation,
+    At, Files, KeyPath, Report, Source, SourceLocation,
     model::{MountKind, Project},
-    yaml,
 };
 use daemon::TextDeployment;
 use proto::{
@@ -16,7 +15,7 @@ use proto::{
     model::{PayloadKind, variables::STORED_BYTES_MAX},
     wire::{ApplyStackRequest, StackText},
 };
-use std::{collections::BTreeSet, io};
+use std::io;
 
 /// The name of the pasted file in diagnostics.
 const COMPOSE_FILE: &str = "compose.yaml";
@@ -40,7 +39,7 @@ impl Files for PastedFiles<'_> {
 
 /// Returns the project with its warnings, and the request that deploys it.
 pub(super) fn convert(pasted: &TextDeployment) -> Result<(Read, ApplyStackRequest), CliError> {
-    let report = Report::requiring_variables();
+    let report = Report::unattended();
     if pasted.text.len() > STORED_BYTES_MAX {
         let message = format!("exceeds the limit of {STORED_BYTES_MAX} bytes: use `shoal stack deploy`");
         report.error(&SourceLocation::outside(COMPOSE_FILE), &KeyPath::root(), message);
@@ -67,7 +66,6 @@ pub(super) fn convert(pasted: &TextDeployment) -> Result<(Read, ApplyStackReques
     }
     reject_project_paths(project, &report);
     check(&report)?;
-    warn_of_unset(&pasted.text, project, &report);
     let spec = stack_spec(project, &stack, &report);
     let contents = contents(project, &spec.payloads, &loaded.values, &reject_file, &report);
     check(&report)?;
@@ -126,28 +124,6 @@ fn reject_project_paths(project: &Project, report: &Report) {
             && flags.split(',').any(|flag| matches!(flag, "bind" | "rbind"))
         {
             require_absolute(device);
-        }
-    }
-}
-
-/// Warns about `environment` entries without a value or a pasted variable, which the loader has removed.
-fn warn_of_unset(text: &str, project: &Project, report: &Report) {
-    // The loader has reported the diagnostics of this text.
-    let documents = yaml::documents(COMPOSE_FILE, text, &Report::default());
-    let sections = documents.iter().filter_map(|root| root.as_map()?.get("services")?.as_map());
-    for (key, node) in sections.flat_map(|services| services.iter()) {
-        let entries = node.as_map().and_then(|service| service.get("environment"));
-        let (Some(entries), Some(service)) = (entries, project.services.get(&key.text)) else { continue };
-        let set: BTreeSet<&str> = service.environment.iter().map(|(name, _)| name.as_str()).collect();
-        let listed = entries.as_list().into_iter().flatten().filter_map(Node::as_text);
-        let mapped =
-            entries.as_map().into_iter().flat_map(|map| map.iter()).map(|(name, _)| name.text.as_str());
-        let is_unset = |name: &&str| !name.contains(['=', '$']) && !set.contains(name);
-        let unset: Vec<&str> = listed.chain(mapped).filter(is_unset).collect();
-        if !unset.is_empty() {
-            let message =
-                format!("omitted for lack of a value: {}; add each to the variables", unset.join(", "));
-            report.warn(&entries.place, &service.key.path.key("environment"), message);
         }
     }
 }

@@ -65,7 +65,7 @@ fn the_environment_of_the_process_is_not_visible() {
     for rest in ["    environment: [PATH, B]", "    environment: {PATH: null, B: null}"] {
         let (request, warnings) = paste(rest, "B=${PATH}").unwrap();
         assert_eq!(environment(request), ["B=${PATH}"]);
-        assert!(warnings.contains("a value: PATH;"), "{warnings}");
+        assert!(warnings.contains("PATH is omitted"), "{warnings}");
     }
     assert_rejected("    environment: ['A=${PATH}']", "", "variable PATH is not set");
     assert_rejected("secrets: {key: {environment: PATH}}", "", "variable PATH is not set");
