@@ -2,7 +2,7 @@
 
 use crate::{
     Observed,
-    checks::sources::is_followed,
+    checks::sources::has_reported,
     observed::service_name,
     problem::{Harm, Object},
     wording::with_cause,
@@ -17,8 +17,8 @@ pub(crate) const LIFETIME_MS: i64 = 3_600_000;
 
 pub(crate) fn of(observed: &Observed, now_ms: i64) -> Vec<Incident> {
     let since = now_ms.saturating_sub(LIFETIME_MS);
-    let manual = observed.releases.iter().filter(|(stack, _)| !is_followed(&observed.sources, stack));
-    let releases = manual.filter_map(|(stack, all)| failed_release(stack, all, since));
+    let releases =
+        observed.releases.iter().filter_map(|(stack, all)| failed_release(observed, stack, all, since));
     let services = observed.live_services().filter_map(|service| {
         let (started_at, notice) = failed_run(service, since).or_else(|| rollback(service, since))?;
         (!is_part_of_release(observed, service, started_at)).then_some(notice)
@@ -32,8 +32,11 @@ fn data_loss(volume: &VolumeBackupStatus) -> Option<Incident> {
     Some(notice(&object, loss.message.clone(), "volume snapshot ls", loss.at))
 }
 
-fn failed_release(stack: &str, releases: &[Release], since: i64) -> Option<Incident> {
+fn failed_release(observed: &Observed, stack: &str, releases: &[Release], since: i64) -> Option<Incident> {
     let release = releases.iter().rfind(|it| it.state() == State::Failed && it.ended_at > since)?;
+    if has_reported(&observed.sources, stack, release.number) {
+        return None;
+    }
     let failure = release.failure.clone().unwrap_or_default();
     let outcome = if failure.rolled_back_by == 0 { "failed" } else { "failed and was rolled back" };
     let reason = with_cause(format!("release {} {outcome}", release.number), &failure.service);

@@ -57,7 +57,9 @@ impl SourcesService {
                 )));
             }
             let (variables, revision) = (Variables::from_iter(&request.set), is_supported.then_some(0));
-            return self.deploy_text(caller, &request, text, variables, revision).await;
+            return self
+                .deploy_text(caller, TextDeployment { revision, ..deployment(&request, text, variables) })
+                .await;
         }
         let stack = super::service::stack_name(&state, &request.stack)?;
         let set = Variables::from_iter(&request.set);
@@ -76,11 +78,22 @@ impl SourcesService {
         let is_active = !source.is_suspended;
         let text = source.text.as_ref().filter(|_| is_active && source.repository.is_none());
         let mut response = if let Some(text) = request.text.as_ref().or(text) {
-            if source.text.as_ref() != Some(text) {
+            let is_new_text = source.text.as_ref() != Some(text);
+            let resolves_tags = is_new_text || (request.text.is_some() && changes.is_empty());
+            if is_new_text {
                 changes.insert(0, format!("{} Compose file", if source.text.is_some() { '~' } else { '+' }));
             }
             let (variables, revision) = (source.variables.clone(), Some(source.revision));
-            let deployed = self.deploy_text(caller, &request, text.clone(), variables, revision).await;
+            let deployed = self
+                .deploy_text(
+                    caller,
+                    TextDeployment {
+                        revision,
+                        resolves_tags,
+                        ..deployment(&request, text.clone(), variables)
+                    },
+                )
+                .await;
             deployed.map_err(|status| Status::new(status.code(), stored.redact(status.message())))?
         } else if !request.dry_run {
             let action = format!("the variables of stack {stack} ({})", changes.join(", "));
@@ -111,21 +124,8 @@ impl SourcesService {
     async fn deploy_text(
         &self,
         caller: Caller,
-        request: &EditStackRequest,
-        text: String,
-        variables: Variables,
-        revision: Option<u64>,
+        deployment: TextDeployment,
     ) -> Result<EditStackResponse, Status> {
-        let (stack, prune, dry_run) = (request.stack.clone(), request.prune, request.dry_run);
-        let deployment = TextDeployment {
-            stack,
-            text,
-            variables,
-            revision,
-            prune,
-            resolves_tags: request.text.is_some(),
-            dry_run,
-        };
         (self.shared.deployer)(self.node.manager_channel(caller), deployment)
             .await
             .map_err(Status::invalid_argument)
@@ -173,6 +173,11 @@ impl SourcesService {
             ..Default::default()
         })
     }
+}
+
+fn deployment(request: &EditStackRequest, text: String, variables: Variables) -> TextDeployment {
+    let (stack, prune, dry_run) = (request.stack.clone(), request.prune, request.dry_run);
+    TextDeployment { stack, text, variables, revision: None, prune, resolves_tags: true, dry_run }
 }
 
 /// Returns the reason why a change of variables deploys nothing.

@@ -49,6 +49,8 @@ pub(super) struct Follower {
     /// The start of the last fetch.
     fetched_at: Instant,
     next_poll: Instant,
+    /// The end of the delay after a failed checkout, which webhooks do not shorten.
+    not_before: Instant,
     failures: u32,
 }
 
@@ -61,7 +63,18 @@ impl Follower {
         followed: watch::Receiver<Sources>,
     ) -> Self {
         let (pushes, now) = (shared.polls.pushes(), Instant::now());
-        Self { node, store, shared, stack, followed, pushes, fetched_at: now, next_poll: now, failures: 0 }
+        Self {
+            node,
+            store,
+            shared,
+            stack,
+            followed,
+            pushes,
+            fetched_at: now,
+            next_poll: now,
+            not_before: now,
+            failures: 0,
+        }
     }
 
     pub async fn run(mut self) {
@@ -86,13 +99,14 @@ impl Follower {
             let (mut wake_at, mut since) = (None, self.fetched_at + Duration::from_nanos(1));
             if let Some((source, repository)) = self.source() {
                 if runs::is_pending(&source) && repository.fetch_failure.is_none() {
-                    self.failures = 0;
+                    (self.failures, self.not_before) = (0, Instant::now());
                     return Some(Instant::now());
                 }
                 wake_at = Some(self.next_poll);
                 let pushed_at = self.pushes.borrow_and_update().get(&repository.url.remote).copied();
                 if let Some(at) = pushed_at.filter(|at| *at > self.fetched_at) {
-                    (wake_at, since) = (Some(self.next_poll.min(self.fetched_at + POLL_INTERVAL_MIN)), at);
+                    let earliest = self.not_before.max(self.fetched_at + POLL_INTERVAL_MIN);
+                    (wake_at, since) = (Some(self.next_poll.min(earliest)), at);
                 }
             }
             // All arms only wait.
@@ -226,6 +240,7 @@ impl Follower {
             warn!(stack = %self.stack, error = reason, "cannot fetch a stack's repository");
         }
         self.next_poll = Instant::now() + runs::retry_delay(self.failures, checkout_time);
+        self.not_before = Instant::now() + runs::retry_delay(1, checkout_time);
         let failed = runs::fetch_failed(source, reason, Clock::wall());
         if failed != *source {
             self.commit(failed).await;

@@ -19,9 +19,11 @@ pub(crate) fn check(sources: &[StackSource], now_ms: i64) -> Option<Check> {
     (!followed.is_empty()).then(|| Check::new(summary, problems))
 }
 
-/// Returns whether a stack's releases come from runs, whose problem reports a failure.
-pub(crate) fn is_followed(sources: &[StackSource], stack: &str) -> bool {
-    sources.iter().any(|source| source.stack == stack && source.git.is_some() && !source.is_suspended)
+/// Returns whether a run has reported the failure of a release. One whose canaries awaited promotion fails after its run.
+pub(crate) fn has_reported(sources: &[StackSource], stack: &str, release: u64) -> bool {
+    let source = sources.iter().find(|source| source.stack == stack && !source.is_suspended);
+    let last = source.and_then(|source| source.git.as_ref()?.runs.last());
+    last.is_some_and(|run| run.state() != State::Succeeded || run.release != release)
 }
 
 fn problem(source: &StackSource, now_ms: i64) -> Option<Problem> {

@@ -33,6 +33,14 @@ fn a_failed_run_is_one_alert_with_its_commit_and_last_lines() {
         ["shop: run 3 did not deploy commit 1a1a1a1a: no such type | release 7 failed"]
     );
     assert_eq!(alerts(fail), ["source/shop"]);
+    let after = |release| {
+        alerts(|observed| {
+            fail(observed);
+            follow(observed, |_, git| git.runs[0].release = release);
+        })
+    };
+    assert_eq!(after(8), [""; 0], "the next run has fixed it");
+    assert_eq!(after(7), ["release/shop"], "it failed after a promotion");
 }
 
 #[test]

@@ -2,21 +2,21 @@
 
 use super::{
     Session,
-    follow::{RunError, Waiter},
+    converge::Wait,
+    follow::Waiter,
     release,
     source::{self, rejection},
 };
 use crate::{
     args::stack_sources::{EnvChangeArgs, EnvCommand, EnvSetArgs},
     client::Client,
-    commands::retry::until_over,
     error::{CliError, ComposeErrors},
     output::quote,
     terminal,
 };
 use proto::{
     model::Problems,
-    wire::{EditStackRequest, release::State},
+    wire::{EditStackRequest, GetStackRequest, ListServicesRequest},
 };
 use std::{collections::HashMap, env, path::PathBuf};
 
@@ -89,7 +89,7 @@ async fn change(
     if response.run > 0 {
         Waiter::new(session, &response.stack, response.run, &args.wait).run(client).await
     } else if response.release > 0 && !args.wait.is_detached() {
-        await_release(session, client, response.stack, response.release).await
+        await_release(session, client, args, response.release).await
     } else {
         Ok(())
     }
@@ -98,18 +98,20 @@ async fn change(
 async fn await_release(
     session: &Session,
     mut client: Client,
-    stack: String,
+    args: &EnvChangeArgs,
     number: u64,
 ) -> Result<(), CliError> {
-    let ended = until_over(session, &mut client, async |client| {
-        let release = release::list(client, &stack).await?.into_iter().find(|it| it.number == number);
-        Ok(Some(release.unwrap_or_default()).filter(|release| release.state() != State::Running))
-    });
-    let release = ended.await?;
-    let outcome = match &release.failure {
-        _ if release.state() == State::Succeeded => return Ok(()),
-        Some(failure) => format!("failed: {}: {}", failure.service, failure.reason),
-        None => "was superseded by a newer one".to_owned(),
-    };
-    Err(RunError::Release { stack, number, outcome }.into())
+    let release = release::get(session, &mut client, &args.stack, number).await?;
+    let (mut for_stack, mut for_services) = (client.control(), client.control());
+    let (stack, listed) = tokio::try_join!(
+        for_stack.get_stack(GetStackRequest { stack: args.stack.clone() }),
+        for_services.list_services(ListServicesRequest {})
+    )
+    .map_err(CliError::cluster)?;
+    let (spec, mut services) = (stack.into_inner().spec.unwrap_or_default(), listed.into_inner().services);
+    let is_released = |name: &str| release.services.iter().any(|it| it.name == name);
+    services.retain(|it| !it.removing && it.spec.as_ref().is_some_and(|spec| is_released(&spec.name)));
+    let wait =
+        Wait { session, spec: &spec, services: &services, args: &args.wait, rollback_on_failure: false };
+    wait.run(&mut client, &mut Some(release)).await.map(drop)
 }

@@ -30,7 +30,7 @@ const KEY_TIMEOUT: Duration = Duration::from_secs(600);
 pub enum RunError {
     #[error(
         "cannot fetch the repository of stack {stack}: {cause}\nthe leader keeps retrying: fix the access, or run 'shoal stack \
-         follow' again with other options"
+         follow' again with other options, such as --reset-host-keys for a server whose key was replaced"
     )]
     Fetch { stack: String, cause: String },
     #[error(
@@ -39,8 +39,6 @@ pub enum RunError {
     Failed { stack: String, number: u64, cause: String },
     #[error("run {number} of stack {stack} was canceled by another change: see 'shoal stack source {stack}'")]
     Canceled { stack: String, number: u64 },
-    #[error("release {number} of stack {stack} {outcome}: see 'shoal stack history {stack}'")]
-    Release { stack: String, number: u64, outcome: String },
 }
 
 /// Makes a stack follow a repository, and waits for the first run.

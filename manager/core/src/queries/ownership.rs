@@ -131,7 +131,7 @@ pub(crate) fn is_in_namespace(user: &User, state: &State, name: &str) -> bool {
         .is_some_and(|stack| user.has_stack(stack))
 }
 
-/// Returns the stacks that have an object, a volume or a user, with duplicates. Docker's client creates no stack object.
+/// Returns the stacks that have an object, a volume, a source or a user, with duplicates. Docker's client creates no stack object.
 pub(crate) fn known_stacks(state: &State) -> impl Iterator<Item = &str> {
     let services = state.services().map(|it| &it.spec.labels);
     let networks = state.networks().map(|it| &it.spec.labels);
@@ -143,7 +143,14 @@ pub(crate) fn known_stacks(state: &State) -> impl Iterator<Item = &str> {
     });
     let users = state.cluster().into_iter().flat_map(|cluster| cluster.people.values());
     let of_users = users.flat_map(|user| &user.stacks).map(|stack| stack.as_str());
-    state.stacks().map(|it| it.spec.name.as_str()).chain(of_users).chain(of_labels).chain(of_volumes)
+    let of_sources = state.sources().keys().map(|stack| stack.as_str());
+    state
+        .stacks()
+        .map(|it| it.spec.name.as_str())
+        .chain(of_users)
+        .chain(of_sources)
+        .chain(of_labels)
+        .chain(of_volumes)
 }
 
 /// Returns the name and options of a mount's named volume.

@@ -67,7 +67,8 @@ impl OutputBuffer {
 
 /// Returns the last lines of a failed run, for alerts.
 pub(super) fn last_lines(output: &RunOutput) -> String {
-    let lines: Vec<&str> = output.text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let lines: Vec<&str> =
+        output.text.lines().map(str::trim).filter(|line| line.contains(char::is_alphanumeric)).collect();
     let last = lines[lines.len().saturating_sub(ERROR_LINES)..].iter();
     last.map(|line| line.chars().take(ERROR_LINE_CHARS_MAX).collect()).collect::<Vec<String>>().join("\n")
 }

@@ -186,7 +186,7 @@ fn a_new_leader_repeats_an_unfinished_run_and_revokes_the_old_token() {
 #[test]
 fn a_failed_commit_waits_for_the_next_one_or_a_sync() {
     let mut cluster = Cluster::running();
-    cluster.fail(1, "1\n2\n\n3\n4\n5\n6\n7\n");
+    cluster.fail(1, "1\n2\n---\n3\n4\n5\n6\n7\n");
     assert_eq!([runs::is_due(&cluster.source(), "c1"), runs::is_due(&cluster.source(), "c0")], [false, true]);
     assert_eq!(list(&cluster.0.state, None)[0].git.as_ref().unwrap().runs[0].error, "2\n3\n4\n5\n6\n7");
     cluster.put(sync(&cluster.0.state, None, &shop(), true).unwrap());

@@ -265,18 +265,14 @@ impl ControlService {
         let name = request.into_inner().stack;
         loop {
             let state = self.state().await?;
-            let found = match find::stack(&state, &name) {
-                Ok(found) => found,
-                Err(error) => {
-                    let removal = self.source_removal(&state, &name).ok_or_else(|| of_find(error))?;
-                    match self.store.propose(removal).await {
-                        Err(ProposeError::Refused(refusal)) if came_first(&refusal) => continue,
-                        outcome => {
-                            return outcome.map(|_| RemoveStackResponse::default()).map_err(of_propose);
-                        }
-                    }
+            // A source's name takes precedence over the prefix of another stack's ID.
+            if let Some(removal) = self.source_removal(&state, &name) {
+                match self.store.propose(removal).await {
+                    Err(ProposeError::Refused(refusal)) if came_first(&refusal) => continue,
+                    outcome => return outcome.map(|_| RemoveStackResponse::default()).map_err(of_propose),
                 }
-            };
+            }
+            let found = find::stack(&state, &name).map_err(of_find)?;
             let removed = stack::remove(&state, found, self.clock.now()).map_err(of_refusals)?;
             match self.store.propose(removed.transaction).await {
                 Ok(_) => {
@@ -302,7 +298,10 @@ impl ControlService {
 
     /// Returns the removal of a source whose stack was never deployed.
     fn source_removal(&self, state: &State, stack: &str) -> Option<Transaction> {
-        let name = stack.parse().ok().filter(|name| sources::is_visible(self.person(), name))?;
+        let name = stack
+            .parse()
+            .ok()
+            .filter(|name| sources::is_visible(self.person(), name) && state.stack_named(name).is_none())?;
         let mut changes = vec![stack::remove_source(state, &name)?];
         let objects = vec![format!("the source of stack {name}")];
         changes.extend(self.store.author().and_then(|author| author.deed(state, objects)));

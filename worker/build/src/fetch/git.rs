@@ -18,6 +18,9 @@ const SHA256_DIGITS: usize = 64;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest time in which the checkout's size may stay the same.
 const STALL_TIMEOUT: Duration = Duration::from_secs(600);
+/// The lines that follow every error of `ssh`, and would crowd out its cause.
+const BOILERPLATE: [&str; 2] =
+    ["Please make sure you have the correct access rights", "and the repository exists."];
 /// Removes the times and inode numbers from a Git directory, so that the same commit gives the same files.
 const NORMALIZE: &str =
     r#"d=$(git rev-parse --git-dir) && rm -rf "$d/index" "$d/logs" "$d/FETCH_HEAD" && git read-tree HEAD"#;
@@ -126,7 +129,8 @@ pub(super) fn run(directory: &Path, program: &str, args: &[&str]) -> Result<Stri
         return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
     }
     let stderr = String::from_utf8_lossy(&output.stderr).replace(|c: char| c.is_control() && c != '\n', " ");
-    let lines: Vec<&str> = stderr.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let is_informative = |line: &&str| !line.is_empty() && !BOILERPLATE.contains(line);
+    let lines: Vec<&str> = stderr.lines().map(str::trim).filter(is_informative).collect();
     Err(format!("{program} failed: {}", lines[lines.len().saturating_sub(5)..].join("; ")))
 }
 
