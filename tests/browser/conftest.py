@@ -89,6 +89,7 @@ def screens(cluster):
         *("images", "builds", "volumes", "secrets", "configs", "nodes", "events", "users", "audit"),
         *(f"services/shop_api{tab}" for tab in ("", "/logs", "/placement", "/history", "/spec")),
         *(f"tasks/{task}{tab}" for tab in ("", "/logs", "/terminal")),
+        *("follow", "stacks/shop/source"),
         *("alerts", "stacks/shop/logs", "routes/shop.test", "routes/shop.test/requests"),
         f"nodes/{cluster.inspect('node', 'm2', '.ID')}",
     ]

@@ -1,5 +1,6 @@
 """A browser tab with the dashboard, and the steps that tests share."""
 
+import os
 import re
 from urllib.parse import urljoin
 
@@ -79,9 +80,15 @@ class Tab:
     def preview(self, stack, compose, variables=""):
         """Fills in the form of the deploy page, and returns the element with the diff."""
         for name, text in {"Stack name": stack, "Compose file": compose, "Variables": variables}.items():
-            self.main.get_by_role("textbox", name=name).fill(text)
+            if text is not None:
+                self.main.get_by_role("textbox", name=name).fill(text)
         self.button("Preview changes").click()
         return self.page.locator("#plan")
+
+    def save(self, name):
+        """Takes a screenshot if SHOAL_SCREENSHOTS names a directory."""
+        if directory := os.environ.get("SHOAL_SCREENSHOTS"):
+            self.page.screenshot(path=f"{directory}/{name}.png", full_page=True)
 
     def run_in_terminal(self, command):
         screen = self.page.locator("#terminal .xterm-rows")

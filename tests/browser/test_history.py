@@ -1,10 +1,8 @@
-"""What is failing now, and what happened before. SHOAL_SCREENSHOTS names a directory for screenshots."""
+"""What is failing now, and what happened before."""
 
-import os
 import re
 import uuid
 from collections.abc import Callable
-from pathlib import Path
 
 from cluster import WORKER_ADDRESS, Cluster, run
 from demo import await_route
@@ -21,11 +19,6 @@ printf 'Status: $$STATUS\r\n\r\ndone'
 END
 chmod +x /www/cgi-bin/pay
 exec httpd -f -p 8080 -h /www"""
-
-
-def save(tab: Tab, name: str) -> None:
-    if directory := os.environ.get("SHOAL_SCREENSHOTS"):
-        tab.page.screenshot(path=Path(directory, f"{name}.png"), full_page=True)
 
 
 def send_requests(count: int) -> None:
@@ -77,7 +70,7 @@ def test_an_incident_leads_from_the_overview_to_its_release_and_requests(
     expect(incident.locator(".command").first).to_contain_text("shoal ")
     for resource in ("CPUs", "Memory", "Disk"):
         expect(tab.row("w1").locator(f"[data-label={resource}]")).to_contain_text("% used")
-    save(tab, "overview")
+    tab.save("overview")
 
     tab.follow("trial_app")
     expect(incident).to_contain_text("5xx")
@@ -87,11 +80,11 @@ def test_an_incident_leads_from_the_overview_to_its_release_and_requests(
         tab.follow(period)
         expect(errors.locator("strong")).to_have_text(re.compile(r"\d{3}"))
         expect(errors.locator(".mark").filter(has_text="trial release 2")).to_be_attached()
-        save(tab, f"service-{period}")
+        tab.save(f"service-{period}")
 
     tab.follow("Charts")
     expect(errors.last.locator("strong")).to_have_text(re.compile(r"\d{3}"))
-    save(tab, "route")
+    tab.save("route")
     tab.follow("Requests")
     log = tab.page.get_by_role("log")
     expect(log).to_contain_text(f"200 GET {HOST}{PATH}")
@@ -99,19 +92,19 @@ def test_an_incident_leads_from_the_overview_to_its_release_and_requests(
     expect(log).not_to_contain_text("200 GET")
     expect(log).to_contain_text(f"500 GET {HOST}{PATH}")
     expect(log).not_to_contain_text("card=")
-    save(tab, "requests")
+    tab.save("requests")
 
     tab.open("stacks/trial/logs?q=error&since=1h")
     expect(log).to_contain_text("payment: 500")
-    save(tab, "logs")
+    tab.save("logs")
     tab.open(f"nodes/{cluster.inspect('node', 'w1', '.ID')}")
     expect(tab.page.locator(".chart").filter(has_text="Disk").locator("polyline").first).to_be_attached()
-    save(tab, "node")
+    tab.save("node")
 
     tab.open("alerts")
     alert = tab.row("trial_app").filter(has_text="5xx").first
     expect(alert).to_contain_text("Firing")
-    save(tab, "alerts")
+    tab.save("alerts")
     release("200 OK")
     send_requests(120)
     expect(alert).to_contain_text("Resolved")

@@ -11,7 +11,7 @@ from demo import SECRET, trial_service
 from playwright.sync_api import expect
 
 FORBIDDEN_PAGES = {
-    "viewer": {"users", "audit", "builds", "deploy"},
+    "viewer": {"users", "audit", "builds", "deploy", "follow"},
     "operator": {"users", "audit"},
     "admin": set(),
     "shopkeeper": {"users", "audit", "events"},

@@ -55,9 +55,11 @@ def test_a_pasted_file_reads_nothing_of_the_server(cluster, trial, request, mode
         expect(plan).to_contain_text("cannot read files")
         expect(plan).not_to_contain_text(SECRET)
 
-    service = trial_service(environment=["SERVER_VARIABLE", "COPY=${SERVER_VARIABLE}"])
+    service = trial_service(environment=["COPY=${SERVER_VARIABLE}"])
     plan = tab.preview("trial", json.dumps({"services": {"app": service}}))
     expect(plan).to_contain_text("SERVER_VARIABLE is not set")
+    service = trial_service(environment=["SERVER_VARIABLE", "COPY=${SERVER_VARIABLE:-}"])
+    tab.preview("trial", json.dumps({"services": {"app": service}}))
     tab.button("Deploy").click()
     expect(tab.row("trial_app")).to_be_visible()
     assert cluster.env["SERVER_VARIABLE"] not in cluster.shoal("service", "inspect", "trial_app")

@@ -52,6 +52,7 @@ def test_a_stack_is_rolled_back_to_an_earlier_release(cluster, trial, local):
     tab = local("shopkeeper")
     tab.open("stacks/trial")
     expect(tab.page.locator("#release-2")).to_contain_text("<b>plum</b>")
+    expect(tab.page.locator("#release-2 .diff")).to_contain_text('COLOR: "teal" -> "plum"')
     tab.act("Roll back", "shoal stack rollback --to 1 trial", within=tab.page.locator("#release-1"))
     for text in ("Restores release 1", "by shopkeeper", "Succeeded"):
         expect(tab.page.locator("#release-3")).to_contain_text(text)
@@ -106,9 +107,9 @@ def test_a_pasted_stack_is_previewed_deployed_and_removed(cluster, trial, local,
     assert cluster.last_change() == (user, "ApplyStack")
     assert cluster.shoal("exec", "trial_app.1", "cat", "/run/secrets/key") == SECRET
 
-    tab.follow("Update")
-    expect(tab.preview("trial", compose, f"COLOR=teal\nKEY={SECRET}")).to_contain_text("Nothing would change")
-    plan = tab.preview("trial", compose, f"COLOR=plum\nKEY={SECRET}")
+    tab.follow("Edit")
+    expect(tab.preview(None, None)).to_contain_text("Nothing would change")
+    plan = tab.preview(None, None, "COLOR=plum")
     expect(plan).to_contain_text(re.compile("teal.*plum", re.DOTALL))
     tab.main.get_by_role("textbox", name="Variables").fill("COLOR=unreviewed")
     expect(tab.button("Deploy")).to_have_count(0)

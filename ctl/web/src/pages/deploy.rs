@@ -1,6 +1,6 @@
 //! Edits a stack's Compose file and variables, and deploys them after a preview of the changes.
 
-use super::stack_source;
+use super::{follow, stack_source};
 use crate::{
     api::Api,
     caller::Caller,
@@ -42,7 +42,7 @@ fn new_stack(cx: &Context) -> Markup {
         (variables_field("Variables"))
     };
     html! {
-        (cx.heading("Paste a self-contained Compose file. For builds and references to other files, deploy from Git.", super::follow::button(cx, "")))
+        (cx.heading("Paste a self-contained Compose file. For builds and references to other files, deploy from Git.", follow::button(cx, "", follow::LABEL)))
         (form(fields, true))
     }
 }

@@ -1,6 +1,6 @@
 //! The form that makes a stack follow a Git repository.
 
-use super::deploy;
+use super::{deploy, stack_source};
 use crate::{
     api::Api,
     http::response::Response,
@@ -9,16 +9,27 @@ use crate::{
     ui::{self, Context},
 };
 use maud::{Markup, html};
-use proto::wire::FollowStackRequest;
+use proto::wire::{FollowStackRequest, GitSource};
 use tonic::Status;
 
+pub const LABEL: &str = "Deploy from Git";
+
 /// Links to the form, for a stack or, with an empty name, for a new one.
-pub fn button(cx: &Context, stack: &str) -> Markup {
+pub fn button(cx: &Context, stack: &str, label: &str) -> Markup {
     let params = if stack.is_empty() { Params::default() } else { Params::default().with("name", stack) };
-    html! { @if cx.caller.may_open(&Page::Follow) { a.button href=(params.url(&Page::Follow.url())) { "Deploy from Git" } } }
+    html! { @if cx.caller.may_open(&Page::Follow) { a.button href=(params.url(&Page::Follow.url())) { (label) } } }
 }
 
-pub fn view(cx: &Context) -> Markup {
+pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+    let source = match cx.params.get("name") {
+        "" => None,
+        stack => stack_source::get(api, stack).await?,
+    };
+    Ok(view(cx, &source.and_then(|source| source.git).unwrap_or_default()))
+}
+
+/// Renders the form with the present options, because following again replaces them.
+fn view(cx: &Context, git: &GitSource) -> Markup {
     html! {
         (cx.heading("The cluster builds and deploys the Compose file of a repository, now and after each push.", ui::nothing()))
         form #follow-git .fields hx-post="follow" hx-target="#follow-error" hx-disable="#follow-submit" hx-morph-skip spellcheck="false"
@@ -27,7 +38,7 @@ pub fn view(cx: &Context) -> Markup {
             div.field {
                 label.field {
                     "Repository"
-                    input name="url" placeholder="git@git.example:team/shop.git#main" required aria-describedby="url-help";
+                    input name="url" value=(git.url) placeholder="git@git.example:team/shop.git#main" required aria-describedby="url-help";
                 }
                 p.detail #url-help { "Append #BRANCH or #BRANCH:DIRECTORY. For an SSH URL, the next page shows a deploy key to add." }
             }
@@ -36,10 +47,10 @@ pub fn view(cx: &Context) -> Markup {
             details {
                 summary { "More options" }
                 div.fields {
-                    label.field { "Compose files" input name="files" placeholder="compose.yaml, production.yaml"; }
-                    label.field { "Profiles" input name="profiles" placeholder="jobs, debug"; }
+                    label.field { "Compose files" input name="files" value=(git.files.join(", ")) placeholder="compose.yaml, production.yaml"; }
+                    label.field { "Profiles" input name="profiles" value=(git.profiles.join(", ")) placeholder="jobs, debug"; }
                     @if cx.caller.is_admin() {
-                        label.field { "Deploy as user" input name="user" placeholder="Default: an operator of this stack"; }
+                        label.field { "Deploy as user" input name="user" value=(git.user) placeholder="Default: an operator of this stack"; }
                     }
                     label.checkbox { input type="checkbox" name="force"; "Remove services of an existing stack that the repository lacks" }
                 }

@@ -148,7 +148,7 @@ fn load<'a>(api: &'a Api, cx: &'a Context, measured: &'a Load) -> BoxFuture<'a, 
             stacks::load_one(api, cx, name).boxed()
         }
         Page::Deploy => deploy::load(api, cx).boxed(),
-        Page::Follow => ready(Ok(follow::view(cx))).boxed(),
+        Page::Follow => follow::load(api, cx).boxed(),
         Page::Jobs => jobs::load(api, cx).boxed(),
         Page::Nodes => nodes::load(api, cx, measured).boxed(),
         Page::Node(id) => node::load(api, cx, id, measured).boxed(),

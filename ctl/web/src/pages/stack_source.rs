@@ -43,12 +43,12 @@ pub fn view(cx: &Context, source: &StackSource) -> Markup {
         } @else if !source.has_text {
             (ui::empty_state(Icon::File, "The cluster has no source for this stack", html! {
                 p.muted { "A client deploys it. Follow its repository, or edit the stack and paste its file." }
-                @if cx.caller.may_change(&source.stack) { (follow::button(cx, &source.stack)) }
+                @if cx.caller.may_change(&source.stack) { (follow::button(cx, &source.stack, follow::LABEL)) }
             }))
         } @else if source.is_suspended {
             (ui::notice(Tone::Warning, "The stack was rolled back after this file was deployed, so it differs from what runs."))
         }
-        @if !source.variables.is_empty() { (ui::section("Variables", variables)) }
+        @if source.git.is_none() && !source.variables.is_empty() { (ui::section("Variables", variables)) }
         @if !source.text.is_empty() {
             (ui::section("Compose file", html! { pre.card.file tabindex="0" { "\n" (source.text) } }))
         } @else if source.has_text {
@@ -61,7 +61,7 @@ fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Markup {
     let may_change = cx.caller.may_change(&source.stack);
     let facts = [
         ("Repository", ui::code(&git.url)),
-        ("State", badge(source)),
+        ("Variables", ui::text(source.variables.join(", "))),
         ("Files", ui::text(git.files.join(", "))),
         ("Profiles", ui::text(git.profiles.join(", "))),
         ("User", ui::text(&git.user)),
@@ -79,7 +79,7 @@ fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Markup {
         }
         (ui::facts(&facts))
         details #access .card.access open[git.runs.is_empty()] {
-            summary { "Deploy key and webhook" }
+            summary { "Access and settings" }
             div.fields {
                 (copyable("Deploy key", &git.deploy_key))
                 (copyable("Webhook", &git.webhook_url))
@@ -87,7 +87,9 @@ fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Markup {
                     (ui::detail("The cluster polls every minute. A webhook needs the hosted dashboard."))
                 }
                 @for key in &git.host_keys { p.detail { "Pinned host key: " code { (key) } } }
-                div.buttons { (Action::new(Kind::UnfollowStack, &source.stack).button_if(may_change)) }
+                @if may_change {
+                    div.buttons { (follow::button(cx, &source.stack, "Change repository")) (Action::new(Kind::UnfollowStack, &source.stack).button()) }
+                }
             }
         }
     }

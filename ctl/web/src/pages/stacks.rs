@@ -46,7 +46,7 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
     let members = |stack: &Stack| by_stack.get(name(stack)).map_or(&[][..], Vec::as_slice);
     let keywords = |stack: &Stack| format!("{} {}", name(stack), health(cx, stack, members(stack)).1);
     Ok(html! {
-        (cx.heading("Applications that are deployed from Compose files.", html! { (follow::button(cx, "")) (deploy::button(cx, "")) }))
+        (cx.heading("Applications that are deployed from Compose files.", html! { (follow::button(cx, "", follow::LABEL)) (deploy::button(cx, "")) }))
         (LIST.view(cx, &listed.stacks, keywords, |stack| row(cx, stack, members(stack), source(stack))))
     })
 }
@@ -72,7 +72,8 @@ pub async fn load_one(api: &Api, cx: &Context, stack: &str) -> Result<Markup, St
             (deploy::button(cx, name))
         }
     };
-    let heading = ui::object_heading(&Page::Stacks, name, health(cx, &stack, &members).badge(), buttons);
+    let badges = html! { (health(cx, &stack, &members).badge()) (stack_source::badge(&source)) };
+    let heading = ui::object_heading(&Page::Stacks, name, badges, buttons);
     let tabs = [
         (Page::Stack as fn(String) -> Page, "Overview"),
         (Page::StackSource, "Source"),
