@@ -4,9 +4,9 @@ use crate::{
     body::RequestBody,
     log::Throttle,
     shared::{lock, now},
-    upstream::{self, Address, HTTP2_STREAMS_MAX, Sender},
+    upstream::{self, Address, HTTP2_STREAMS_MAX, Http1, Sender},
 };
-use hyper::client::conn::{http1, http2};
+use hyper::client::conn::http2;
 use proto::model::{RouteProtocol, TaskId};
 use std::{
     collections::BTreeMap,
@@ -52,7 +52,7 @@ struct Pool {
     /// Whether the task is draining or gone, so that no connection is kept.
     is_closed: bool,
     /// Idle connections, the most recently used last. The key's flag is set for TLS.
-    http1: BTreeMap<(u16, bool), Vec<Pooled<http1::SendRequest<RequestBody>>>>,
+    http1: BTreeMap<(u16, bool), Vec<Pooled<Http1>>>,
     /// All connections. Each stream holds a reference to its connection.
     http2: BTreeMap<u16, Vec<Pooled<SharedSender>>>,
 }
@@ -60,7 +60,7 @@ struct Pool {
 type SharedSender = Arc<http2::SendRequest<RequestBody>>;
 
 struct Pooled<S> {
-    sender: S,
+    handle: S,
     used_at: Duration,
 }
 
@@ -133,7 +133,8 @@ impl Backend {
         }
     }
 
-    /// Returns an open connection. One for HTTP/1.1 must have been used at `used_since` or later.
+    /// Returns an open connection. One for HTTP/1.1 must have been used at `used_since` or later. It is of this thread if
+    /// possible, which saves two wakeups of another, but none is opened while another is idle: tasks may limit their connections.
     pub fn pooled(
         &self,
         port: u16,
@@ -144,22 +145,25 @@ impl Backend {
         let mut pool = lock(&self.pool);
         match protocol {
             RouteProtocol::Http | RouteProtocol::Https => {
-                let is_tls = protocol == RouteProtocol::Https;
-                let idle = pool.http1.get_mut(&(port, is_tls))?;
+                let idle = pool.http1.get_mut(&(port, protocol == RouteProtocol::Https))?;
+                let (runtime, stale) =
+                    (Handle::current().id(), idle.partition_point(|idle| idle.used_at < used_since));
                 loop {
-                    let newest = idle.pop_if(|newest| newest.used_at >= used_since)?;
-                    if newest.sender.is_ready() {
-                        return Some(Sender::Http1 { sender: newest.sender, is_tls });
+                    let mut recent = stale..idle.len();
+                    let own = recent.clone().rfind(|&index| idle[index].handle.runtime == runtime);
+                    let connection = idle.remove(own.or(recent.next_back())?).handle;
+                    if connection.sender.is_ready() {
+                        return Some(Sender::Http1(connection));
                     }
                 }
             }
             RouteProtocol::H2c => {
                 let open = pool.http2.get_mut(&port)?;
                 let free = open.iter_mut().find(|open| {
-                    !open.sender.is_closed() && Arc::strong_count(&open.sender) <= HTTP2_STREAMS_MAX
+                    !open.handle.is_closed() && Arc::strong_count(&open.handle) <= HTTP2_STREAMS_MAX
                 })?;
                 free.used_at = now;
-                Some(Sender::Http2(free.sender.clone()))
+                Some(Sender::Http2(free.handle.clone()))
             }
         }
     }
@@ -183,11 +187,11 @@ impl Backend {
         let oldest = now().saturating_sub(idle_timeout);
         let mut pool = lock(&self.pool);
         for idle in pool.http1.values_mut() {
-            idle.retain(|idle| !idle.sender.is_closed() && idle.used_at >= oldest);
+            idle.retain(|idle| !idle.handle.sender.is_closed() && idle.used_at >= oldest);
         }
         for open in pool.http2.values_mut() {
             open.retain(|open| {
-                !open.sender.is_closed() && (open.used_at >= oldest || Arc::strong_count(&open.sender) > 1)
+                !open.handle.is_closed() && (open.used_at >= oldest || Arc::strong_count(&open.handle) > 1)
             });
         }
     }
@@ -204,19 +208,19 @@ impl Backend {
     fn share(&self, port: u16, sender: SharedSender) {
         let mut pool = lock(&self.pool);
         if !pool.is_closed {
-            pool.http2.entry(port).or_default().push(Pooled { sender, used_at: now() });
+            pool.http2.entry(port).or_default().push(Pooled { handle: sender, used_at: now() });
         }
     }
 
-    fn release(&self, key: (u16, bool), sender: http1::SendRequest<RequestBody>) {
-        let pooled = Pooled { sender, used_at: now() };
+    fn release(&self, port: u16, connection: Http1) {
         let mut pool = lock(&self.pool);
         if pool.is_closed {
             return;
         }
-        let idle = pool.http1.entry(key).or_default();
+        let idle = pool.http1.entry((port, connection.is_tls)).or_default();
         if idle.len() < IDLE_MAX {
-            idle.push(pooled);
+            // The time is read under the lock, so that the list stays sorted.
+            idle.push(Pooled { handle: connection, used_at: now() });
         }
     }
 }
@@ -243,19 +247,19 @@ impl Lease {
 impl Drop for Lease {
     fn drop(&mut self) {
         self.backend.active.fetch_sub(1, Relaxed);
-        let Some(Sender::Http1 { mut sender, is_tls }) = self.sender.take() else { return };
-        let key = (self.port, is_tls);
-        if sender.is_ready() {
-            self.backend.release(key, sender);
-        } else if !sender.is_closed()
+        let Some(Sender::Http1(mut connection)) = self.sender.take() else { return };
+        let port = self.port;
+        if connection.sender.is_ready() {
+            self.backend.release(port, connection);
+        } else if !connection.sender.is_closed()
             && let Ok(runtime) = Handle::try_current()
         {
             // The connection may not have seen the end of the exchange yet. It closes instead if the response was abandoned.
             let backend = self.backend.clone();
             runtime.spawn(async move {
-                let ready = timeout(RELEASE_TIMEOUT, sender.ready()).await;
+                let ready = timeout(RELEASE_TIMEOUT, connection.sender.ready()).await;
                 if matches!(ready, Ok(Ok(()))) {
-                    backend.release(key, sender);
+                    backend.release(port, connection);
                 }
             });
         }

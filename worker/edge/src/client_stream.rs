@@ -17,6 +17,7 @@ use std::{
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf},
     net::TcpStream,
+    runtime::Handle,
     sync::OwnedSemaphorePermit,
     time::{Sleep, sleep},
 };
@@ -24,6 +25,12 @@ use worker_core::edge::{
     forwarded::{client_key, is_listed},
     proxy_protocol,
 };
+
+/// A connection's share of the limit on connections, and of its thread's load.
+pub(crate) struct Slot {
+    pub _permit: OwnedSemaphorePermit,
+    pub _runtime: Arc<Handle>,
+}
 
 /// An admitted connection. It counts against the limits for as long as it is open, also as a tunnel.
 pub(crate) struct ClientStream {
@@ -37,7 +44,7 @@ pub(crate) struct ClientStream {
     buffered: Bytes,
     /// The end of the lingering close, once it has started.
     linger: Option<Pin<Box<Sleep>>>,
-    _slots: (OwnedSemaphorePermit, Option<AddressSlot>),
+    _slots: (Slot, Option<AddressSlot>),
 }
 
 impl ClientStream {
@@ -46,7 +53,7 @@ impl ClientStream {
         shared: &Arc<Shared>,
         mut socket: TcpStream,
         mut peer: IpAddr,
-        slot: OwnedSemaphorePermit,
+        slot: Slot,
     ) -> Option<Self> {
         socket.set_nodelay(true).ok()?;
         let mut buffered = Bytes::new();

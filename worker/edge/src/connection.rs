@@ -5,7 +5,7 @@
 use crate::{
     activity::Activity,
     body::ResponseBody,
-    client_stream::ClientStream,
+    client_stream::{ClientStream, Slot},
     headers::address_value,
     limits::{BUFFER_BYTES_MAX, HEADER_BYTES_MAX, HEADERS_MAX, STREAMS_MAX},
     query_encoder::QueryEncoder,
@@ -25,7 +25,7 @@ use rustls::ServerConnection;
 use std::{
     convert::Infallible,
     future::poll_fn,
-    net::IpAddr,
+    net::{self, IpAddr},
     pin::{Pin, pin},
     sync::{
         Arc,
@@ -37,7 +37,6 @@ use std::{
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
-    sync::OwnedSemaphorePermit,
     time::{Instant, sleep, timeout_at},
 };
 use tokio_rustls::server::TlsStream;
@@ -80,11 +79,12 @@ impl Client {
 /// Serves a connection until it ends or becomes a tunnel.
 pub(crate) async fn serve(
     shared: Arc<Shared>,
-    socket: TcpStream,
+    socket: net::TcpStream,
     peer: IpAddr,
     tls: Option<Arc<Acceptors>>,
-    slot: OwnedSemaphorePermit,
+    slot: Slot,
 ) {
+    let Ok(socket) = TcpStream::from_std(socket) else { return };
     let deadline = Instant::now() + shared.limits.handshake;
     let Ok(Some(stream)) = timeout_at(deadline, ClientStream::admit(&shared, socket, peer, slot)).await
     else {

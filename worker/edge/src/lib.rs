@@ -2,7 +2,7 @@
 //!
 //! | Modules | Job |
 //! | --- | --- |
-//! | `process`, `listener` | Signals, ports, and the graceful stop |
+//! | `process`, `listener`, `threads` | Signals, ports, threads, and the graceful stop |
 //! | `control`, `configuration`, `table`, `metrics` | The daemon's commands, the state that they produce, and reports |
 //! | `connection`, `client_stream`, `activity`, `stream_executor`, `tls` | Client connections and their limits |
 //! | `request`, `routing`, `auth`, `forward_auth`, `headers`, `body`, `compression`, `rejection` | One request, up to the choice of a task |
@@ -37,6 +37,7 @@ mod service;
 mod shared;
 mod stream_executor;
 mod table;
+mod threads;
 mod tls;
 mod tunnel;
 mod upstream;
@@ -51,7 +52,8 @@ use configuration::Configuration;
 use control::Control;
 use proto::model::TaskId;
 use shared::Shared;
-use std::{fs::File, io, path::PathBuf, sync::Arc};
+use std::{fs::File, io, num::NonZeroUsize, path::PathBuf, sync::Arc};
+use threads::Threads;
 use tokio_util::sync::CancellationToken;
 
 /// The port for plain HTTP.
@@ -70,6 +72,8 @@ pub struct Config {
     pub listeners: Listeners,
     /// Its limits and timeouts.
     pub limits: Limits,
+    /// The number of threads that serve connections, including that of [`run`].
+    pub threads: NonZeroUsize,
     /// The output of the access log.
     pub access_log: File,
 }
@@ -92,6 +96,9 @@ pub enum Error {
     /// The placeholder certificate cannot be generated.
     #[error("cannot create the placeholder certificate")]
     Placeholder(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// A thread that serves connections cannot start.
+    #[error("cannot start the proxy's threads")]
+    Threads(#[source] io::Error),
     /// The thread of the access log cannot start.
     #[error("cannot start the access log")]
     AccessLog(#[source] io::Error),
@@ -99,15 +106,16 @@ pub enum Error {
 
 /// Serves from the first complete configuration until `stop`, and then until the open connections end or [`Limits::grace`] passes.
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), Error> {
-    let Config { task_id, socket_directory, listeners, limits, access_log } = config;
+    let Config { task_id, socket_directory, listeners, limits, threads, access_log } = config;
     let shared = Arc::new(Shared::new(limits));
     let tls = tls::Acceptors::new(&shared)?;
     shared.access_log.clone().spawn_writer(access_log).map_err(Error::AccessLog)?;
     let configuration = Configuration::new(shared.clone(), &socket_directory);
     let control = Control::new(task_id, socket_directory.join(CONTROL_SOCKET), shared.clone(), configuration);
+    let threads = Threads::start(threads).map_err(Error::Threads)?;
     let finished = CancellationToken::new();
     let serving = async {
-        let served = listener::serve(&shared, listeners, tls, stop).await;
+        let served = listener::serve(&shared, listeners, &threads, tls, stop).await;
         finished.cancel();
         served
     };

@@ -1,9 +1,12 @@
 //! Opens the ports, accepts connections, and stops gracefully.
 
 use crate::{
-    Error, connection,
+    Error,
+    client_stream::Slot,
+    connection,
     log::{Throttle, log},
     shared::Shared,
+    threads::Threads,
     tls::Acceptors,
 };
 use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
@@ -53,6 +56,7 @@ pub enum Listeners {
 pub(crate) async fn serve(
     shared: &Arc<Shared>,
     listeners: Listeners,
+    threads: &Threads,
     tls: Arc<Acceptors>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), Error> {
@@ -77,7 +81,7 @@ pub(crate) async fn serve(
     };
     // Dropping the accept loop, which never ends by itself, closes the ports.
     tokio::select! {
-        () = accept(shared, http, https, tls) => {}
+        () = accept(shared, threads, http, https, tls) => {}
         () = closing => {}
     }
     shared.connections.close();
@@ -113,7 +117,13 @@ fn register(listener: net::TcpListener) -> io::Result<TcpListener> {
     TcpListener::from_std(listener)
 }
 
-async fn accept(shared: &Arc<Shared>, http: TcpListener, https: TcpListener, tls: Arc<Acceptors>) {
+async fn accept(
+    shared: &Arc<Shared>,
+    threads: &Threads,
+    http: TcpListener,
+    https: TcpListener,
+    tls: Arc<Acceptors>,
+) {
     let limit = shared.limits.connections;
     let slots = Arc::new(Semaphore::new(limit));
     let problems = Throttle::default();
@@ -121,16 +131,21 @@ async fn accept(shared: &Arc<Shared>, http: TcpListener, https: TcpListener, tls
         if slots.available_permits() == 0 {
             problems.log(format_args!("reached the limit of {limit} connections; new ones wait"));
         }
-        let slot = slots.clone().acquire_owned().await.expect("the semaphore is never closed");
+        let permit = slots.clone().acquire_owned().await.expect("the semaphore is never closed");
         // Accepting is cancel safe.
         let (accepted, is_tls) = tokio::select! {
             accepted = http.accept() => (accepted, false),
             accepted = https.accept() => (accepted, true),
         };
-        match accepted {
+        // The socket leaves this runtime's reactor for that of its thread.
+        match accepted.and_then(|(socket, peer)| Ok((socket.into_std()?, peer))) {
             Ok((socket, peer)) => {
                 let (peer, tls) = (socket_peer(peer.ip()), is_tls.then(|| tls.clone()));
-                shared.connections.spawn(connection::serve(shared.clone(), socket, peer, tls, slot));
+                let runtime = threads.least_loaded();
+                let slot = Slot { _permit: permit, _runtime: runtime.clone() };
+                shared
+                    .connections
+                    .spawn_on(connection::serve(shared.clone(), socket, peer, tls, slot), &runtime);
             }
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) => {

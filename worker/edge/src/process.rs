@@ -1,8 +1,6 @@
 //! The proxy as a container's main process: its threads, file descriptors and signals.
 
-use crate::{
-    Config, HTTP_PORT, HTTPS_PORT, Limits, Listeners, SOCKET_DIRECTORY, auth::PASSWORD_CHECKS_MAX, log::log,
-};
+use crate::{Config, HTTP_PORT, HTTPS_PORT, Limits, Listeners, SOCKET_DIRECTORY, log::log, threads};
 use nix::sys::{
     resource::{Resource, getrlimit, setrlimit},
     signal::{SigSet, Signal},
@@ -10,12 +8,12 @@ use nix::sys::{
 use proto::{error_chain::full_chain, model::TaskId};
 use std::{error::Error, io, num::NonZeroUsize, os::fd::AsFd, thread};
 use tokio::{
-    runtime::{Builder, Runtime},
+    runtime::Runtime,
     signal::unix::{SignalKind, signal},
 };
 
 /// The maximum number of threads that serve requests. Each adds to the memory of an idle proxy.
-const THREADS_MAX: usize = 8;
+const THREADS_MAX: NonZeroUsize = NonZeroUsize::new(8).unwrap();
 
 /// The file descriptors that are not used for requests.
 const RESERVED_FILES: u64 = 64;
@@ -39,18 +37,12 @@ fn run(task_id: TaskId) -> Result<(), String> {
         socket_directory: SOCKET_DIRECTORY.into(),
         listeners: Listeners::Ports { http: HTTP_PORT, https: HTTPS_PORT },
         limits: limits_for(raise_open_files().map_err(failed("raise the limit on open files"))?),
+        threads: thread::available_parallelism().unwrap_or(NonZeroUsize::MIN).min(THREADS_MAX),
         access_log: io::stdout().as_fd().try_clone_to_owned().map_err(failed("open stdout"))?.into(),
     };
-    let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get).min(THREADS_MAX);
-    let runtime = Builder::new_multi_thread()
-        .worker_threads(threads)
-        .max_blocking_threads(PASSWORD_CHECKS_MAX)
-        .thread_name("shoal-edge")
-        .enable_all()
-        .build()
-        .map_err(failed("start the proxy's threads"))?;
+    let runtime = threads::runtime().map_err(failed("start the proxy's runtime"))?;
     let stop = stop_signal(&runtime).map_err(failed("handle signals"))?;
-    // Spawned, so that a new connection starts on the thread that accepted it.
+    // Spawned, so that a panic becomes an error.
     let ended = runtime.block_on(runtime.spawn(crate::run(config, stop)));
     runtime.shutdown_background();
     ended.map_err(failed("run the proxy"))?.map_err(|error| full_chain(&error))

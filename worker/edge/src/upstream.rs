@@ -23,6 +23,7 @@ use std::{
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{TcpStream, UnixStream},
+    runtime::{self, Handle},
     task::coop::has_budget_remaining,
 };
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
@@ -44,8 +45,16 @@ pub(crate) enum Address {
 
 /// The handle of an open connection. The connection closes once its handles are dropped and its requests have ended.
 pub(crate) enum Sender {
-    Http1 { sender: http1::SendRequest<RequestBody>, is_tls: bool },
+    Http1(Http1),
     Http2(Arc<http2::SendRequest<RequestBody>>),
+}
+
+/// The handle of an HTTP/1.1 connection.
+pub(crate) struct Http1 {
+    pub sender: http1::SendRequest<RequestBody>,
+    pub is_tls: bool,
+    /// The runtime that polls its socket.
+    pub runtime: runtime::Id,
 }
 
 impl Sender {
@@ -55,7 +64,7 @@ impl Sender {
         request: Request<RequestBody>,
     ) -> Result<Response<Incoming>, TrySendError<Request<RequestBody>>> {
         match self {
-            Self::Http1 { sender, .. } => sender.try_send_request(request).await,
+            Self::Http1(connection) => connection.sender.try_send_request(request).await,
             Self::Http2(shared) => {
                 let mut sender = (**shared).clone();
                 sender.try_send_request(request).await
@@ -97,7 +106,7 @@ pub(crate) async fn connect(
             let (sender, connection) =
                 builder.handshake::<_, RequestBody>(TokioIo::new(stream)).await.map_err(io::Error::other)?;
             tokio::spawn(connection.with_upgrades());
-            Ok(Sender::Http1 { sender, is_tls })
+            Ok(Sender::Http1(Http1 { sender, is_tls, runtime: Handle::current().id() }))
         }
         RouteProtocol::H2c => {
             let mut builder = http2::Builder::new(TokioExecutor::new());

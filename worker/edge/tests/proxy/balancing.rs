@@ -58,6 +58,17 @@ async fn connections_to_tasks_are_reused() {
 }
 
 #[tokio::test]
+async fn an_idle_connection_to_a_task_serves_the_clients_of_all_threads() {
+    let task = Task::start();
+    let proxy = Proxy::serving(vec![plain("/", &task)], &[&task]).await;
+    let mut first = proxy.connect().await;
+    let port = header(&first.fetch(get("/", &[])).await, "peer-port").to_owned();
+    // The proxy answers this itself, after its thread has released the connection.
+    first.fetch(get("/.well-known/shoal/ready", &[])).await;
+    assert!(distinct(&proxy, "peer-port", &[]).await.contains(&port));
+}
+
+#[tokio::test]
 async fn any_request_goes_to_another_task_if_one_refuses_connections() {
     let [dead, mut live] = tasks();
     live.listen();

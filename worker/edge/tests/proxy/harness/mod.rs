@@ -131,6 +131,7 @@ impl Proxy {
             socket_directory: directory.path().to_owned(),
             listeners: Listeners::Bound { http: plain, https: secure },
             limits,
+            threads: 2.try_into().unwrap(),
             access_log: File::create(directory.path().join(ACCESS_LOG)).unwrap(),
         };
         let stop = CancellationToken::new();
