@@ -22,6 +22,9 @@ pub mod lifecycle;
 pub mod list;
 pub mod login;
 pub mod manual;
+#[cfg(test)]
+#[cfg(feature = "node")]
+mod manual_examples;
 pub mod network;
 pub mod node;
 pub mod payload;
