@@ -68,8 +68,8 @@ def test_a_stack_is_deployed_from_git_and_its_variables_are_changed(cluster, tri
     run_1 = tab.page.locator("#run-1")
     for text in ("Succeeded", "Add the app", "compiled"):
         expect(run_1).to_contain_text(text)
-    commit = run_1.get_by_role("link", name=first[:8])
-    expect(commit).to_have_attribute("href", re.compile(f"/commit/{first}$"))
+    link = run_1.get_by_role("link", name=first[:8])
+    expect(link).to_have_attribute("href", re.compile(f"/commit/{first}$"))
     expect(tab.page.locator("pre.file")).to_have_text(COMPOSE)
     assert SECRET not in tab.page.content()
 
