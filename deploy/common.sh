@@ -87,7 +87,7 @@ target_dir() {
 
 has() { command -v "$1" >/dev/null; }
 
-# Unpacks Debian's dockerd, which the differential test and the benchmarks start in namespaces of their own.
+# Unpacks Debian's dockerd, which the differential tests start in namespaces of their own.
 fetch_dockerd() {
   local dir package
   # The last package has the OpenAPI description. runc and iptables must be installed.
@@ -168,10 +168,22 @@ copy_into_layer() {
   done
 }
 
-# Puts Debian's dockerd and its client on the PATH, without installing their service.
+# Puts Debian 13's dockerd and its client on the PATH for the benchmarks, without installing their service. Its runc needs a newer
+# glibc than Debian 12 has, so the host's is used.
 use_dockerd() {
+  local dir
   need_rust
-  install_packages iproute2 iptables libdevmapper1.02.1 runc util-linux
-  (fetch_dockerd)
-  PATH=$(target_dir)/dockerd/usr/sbin:$(target_dir)/dockerd/usr/bin:$PATH:/usr/sbin
+  install_packages iproute2 iptables mmdebstrap runc util-linux
+  dir=$(target_dir)/dockerd-trixie
+  if [ ! -e "$dir/complete" ]; then
+    rm -rf "$dir"
+    mkdir -p "$dir"/{bin,sbin}
+    unshare --mount mmdebstrap --quiet --variant=extract --include=docker.io,docker-cli,docker-buildx trixie "$dir/root"
+    cp -L "$dir"/root/usr/bin/{docker,docker-init,containerd,containerd-shim-runc-v2} "$dir/bin"
+    cp -L "$dir"/root/usr/sbin/{dockerd,docker-proxy} "$dir/sbin"
+    cp -RL "$dir/root/usr/libexec/docker/cli-plugins" "$dir"
+    rm -rf "$dir/root"
+    touch "$dir/complete"
+  fi
+  PATH=$dir/sbin:$dir/bin:$PATH:/usr/sbin
 }

@@ -47,7 +47,7 @@ class Engine:
 
     @property
     def client(self) -> tuple[str, ...]:
-        """The client of dockerd's package: a newer one on the PATH would need buildx."""
+        """The client of dockerd's version."""
         return (*self.environment, str(dockerd_program().parent.parent / "bin/docker"))
 
     @property
@@ -62,6 +62,8 @@ class Engine:
     def started(self, *daemon: str) -> Iterator[None]:
         """Runs the daemon in new namespaces, and waits until it responds."""
         log = self.directory / "log"
+        (self.directory / "client").mkdir(exist_ok=True)
+        (self.directory / "client/cli-plugins").symlink_to(dockerd_program().parent.parent / "cli-plugins")
         with namespaces(log, *daemon) as init:
             self.network_namespace.symlink_to(f"/proc/{init}/ns/net")
             try:
