@@ -9,10 +9,7 @@ use manager::{
 };
 use manager_core::{
     authz::{self, Proof},
-    sources::{
-        self, OutputBuffer,
-        runs::{self, POLL_INTERVAL, POLL_INTERVAL_MIN},
-    },
+    sources::{self, OutputBuffer, runs, schedule::Schedule},
     state::{
         Transaction,
         records::sources::{Repository, Run, RunState, Source, Sources, Trigger},
@@ -46,12 +43,7 @@ pub(super) struct Follower {
     /// Changes with any source. It can lag behind the store, so it is only a signal.
     followed: watch::Receiver<Sources>,
     pushes: watch::Receiver<Pushes>,
-    /// The start of the last fetch.
-    fetched_at: Instant,
-    next_poll: Instant,
-    /// The end of the delay after a failed checkout, which webhooks do not shorten.
-    not_before: Instant,
-    failures: u32,
+    schedule: Schedule<Instant>,
 }
 
 impl Follower {
@@ -62,19 +54,8 @@ impl Follower {
         stack: Name,
         followed: watch::Receiver<Sources>,
     ) -> Self {
-        let (pushes, now) = (shared.polls.pushes(), Instant::now());
-        Self {
-            node,
-            store,
-            shared,
-            stack,
-            followed,
-            pushes,
-            fetched_at: now,
-            next_poll: now,
-            not_before: now,
-            failures: 0,
-        }
+        let (pushes, schedule) = (shared.polls.pushes(), Schedule::new(Instant::now()));
+        Self { node, store, shared, stack, followed, pushes, schedule }
     }
 
     pub async fn run(mut self) {
@@ -95,23 +76,23 @@ impl Follower {
     /// Waits for a request, a webhook or the next poll. Returns the time since which the repository may have changed.
     async fn wait_until_due(&mut self) -> Option<Instant> {
         loop {
-            // Any later poll serves, which aligns the stacks that share one.
-            let (mut wake_at, mut since) = (None, self.fetched_at + Duration::from_nanos(1));
+            let mut due = None;
             if let Some((source, repository)) = self.source() {
                 if runs::is_pending(&source) && repository.fetch_failure.is_none() {
-                    (self.failures, self.not_before) = (0, Instant::now());
+                    self.schedule = Schedule::new(Instant::now());
                     return Some(Instant::now());
                 }
-                wake_at = Some(self.next_poll);
                 let pushed_at = self.pushes.borrow_and_update().get(&repository.url.remote).copied();
-                if let Some(at) = pushed_at.filter(|at| *at > self.fetched_at) {
-                    let earliest = self.not_before.max(self.fetched_at + POLL_INTERVAL_MIN);
-                    (wake_at, since) = (Some(self.next_poll.min(earliest)), at);
-                }
+                due = Some(self.schedule.due(pushed_at));
             }
+            let poll = async {
+                let due = due?;
+                sleep_until(due.at).await;
+                Some(due.since)
+            };
             // All arms only wait.
             tokio::select! {
-                () = sleep_until(wake_at.unwrap_or(since)), if wake_at.is_some() => return Some(since),
+                Some(since) = poll => return Some(since),
                 changed = self.followed.changed() => changed.ok()?,
                 changed = self.pushes.changed() => changed.ok()?,
             }
@@ -125,7 +106,7 @@ impl Follower {
             return true;
         }
         let poll = self.shared.polls.since(&self.node, &repository, since).await;
-        (self.fetched_at, self.next_poll) = (poll.started_at, poll.started_at + POLL_INTERVAL);
+        self.schedule.started(poll.started_at);
         match poll.head {
             Ok(head) if runs::is_due(&source, &head.commit) => return true,
             Ok(head) => self.record_idle(&source, &head.known_hosts).await,
@@ -141,7 +122,7 @@ impl Follower {
         let Some((source, repository)) = self.source() else { return };
         let started_at = Instant::now();
         if runs::is_pending(&source) {
-            (self.fetched_at, self.next_poll) = (started_at, started_at + POLL_INTERVAL);
+            self.schedule.started(started_at);
         }
         let checkout = match Checkout::of(&self.node, &repository).await {
             Ok(checkout) => checkout,
@@ -151,7 +132,7 @@ impl Follower {
         if !runs::is_due(&source, &head.commit) {
             return self.record_idle(&source, &head.known_hosts).await;
         }
-        self.failures = 0;
+        self.schedule.succeeded();
         let mut token = TokenDigest([0; 32]);
         getrandom::fill(&mut token.0).expect("Linux always has randomness for a running process");
         let fetched = runs::fetched(&source, &head.known_hosts);
@@ -227,7 +208,7 @@ impl Follower {
     }
 
     async fn record_idle(&mut self, source: &Source, known_hosts: &str) {
-        self.failures = 0;
+        self.schedule.succeeded();
         let fetched = runs::fetched(source, known_hosts);
         if fetched != *source {
             self.commit(fetched).await;
@@ -235,12 +216,9 @@ impl Follower {
     }
 
     async fn record_failure(&mut self, source: &Source, reason: String, checkout_time: Duration) {
-        self.failures += 1;
-        if self.failures == 1 {
+        if self.schedule.failed(Instant::now(), checkout_time) {
             warn!(stack = %self.stack, error = reason, "cannot fetch a stack's repository");
         }
-        self.next_poll = Instant::now() + runs::retry_delay(self.failures, checkout_time);
-        self.not_before = Instant::now() + runs::retry_delay(1, checkout_time);
         let failed = runs::fetch_failed(source, reason, Clock::wall());
         if failed != *source {
             self.commit(failed).await;

@@ -3,7 +3,7 @@
 use super::{checkout::Checkout, lock};
 use crate::node::Node;
 use builder::fetch::Head;
-use manager_core::{sources::runs::POLL_INTERVAL, state::records::sources::Repository};
+use manager_core::{sources::schedule::POLL_INTERVAL, state::records::sources::Repository};
 use proto::model::git::GitCredentials;
 use std::{
     collections::BTreeMap,

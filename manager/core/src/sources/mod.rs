@@ -4,13 +4,15 @@
 //! | --- | --- |
 //! | `settings` | what following, syncing and a change of variables store |
 //! | `deployments` | what a deployment or rollback does to a source, and what a run may deploy |
-//! | [`runs`] | when a repository is fetched, and when a run starts and ends |
+//! | [`schedule`] | when a repository is fetched |
+//! | [`runs`] | when a run starts and ends |
 //! | `output` | what is kept of a run's output |
 //! | `view` | what a user sees |
 
 mod deployments;
 mod output;
 pub mod runs;
+pub mod schedule;
 mod settings;
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! When the leader fetches a repository, and how a run starts and ends.
+//! How a run starts and ends.
 //!
 //! ```text
 //! poll: a new commit --.                      .--> Succeeded, Failed
@@ -13,16 +13,8 @@ use crate::state::{
     State,
     records::sources::{FetchFailure, Run, RunOutput, RunRequest, RunState, Source, Sources, Trigger},
 };
-use proto::{
-    backoff,
-    model::{Timestamp, TokenDigest},
-};
-use std::time::Duration;
+use proto::model::{Timestamp, TokenDigest};
 
-/// The interval between polls.
-pub const POLL_INTERVAL: Duration = Duration::from_secs(60);
-/// The shortest interval between polls that webhooks request, and the first delay after a failure.
-pub const POLL_INTERVAL_MIN: Duration = Duration::from_secs(5);
 const RUNS_MAX: usize = 10;
 
 /// Returns the sources that the leader polls and deploys.
@@ -42,11 +34,6 @@ pub fn is_pending(source: &Source) -> bool {
 pub fn is_due(source: &Source, commit: &str) -> bool {
     let last = source.repository.as_ref().and_then(|repository| repository.runs.last());
     is_pending(source) || last.is_none_or(|run| !run.commit.starts_with(commit))
-}
-
-/// Returns the delay after consecutive failures. A checkout that fails late, as at the size limit, must not occupy the leader.
-pub fn retry_delay(failures: u32, checkout_time: Duration) -> Duration {
-    backoff::delay(POLL_INTERVAL_MIN, POLL_INTERVAL, failures.saturating_sub(1)).max(checkout_time * 10)
 }
 
 /// Records a successful fetch, and pins the host keys that it has seen.

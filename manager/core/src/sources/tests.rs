@@ -216,16 +216,13 @@ fn the_result_of_a_fetch_is_stale_after_a_users_change() {
 }
 
 #[test]
-fn fetch_failures_keep_their_start_and_back_off() {
+fn fetch_failures_keep_their_start() {
     let cluster = Cluster::running();
     let (first, later) = (cluster.0.now, cluster.0.now + Duration::from_secs(5));
     let failed =
         runs::fetch_failed(&runs::fetch_failed(&cluster.source(), "a".into(), first), "b".into(), later);
     assert_eq!(failed.repository.as_ref().unwrap().fetch_failure.as_ref().unwrap().since, first);
     assert_eq!(runs::fetched(&failed, ""), cluster.source());
-    let delays =
-        [(1, 0), (2, 0), (9, 0), (1, 30)].map(|(n, took)| runs::retry_delay(n, Duration::from_secs(took)));
-    assert_eq!(delays.map(|delay| delay.as_secs()), [5, 10, 60, 300]);
 }
 
 #[test]
