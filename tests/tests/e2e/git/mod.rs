@@ -229,10 +229,13 @@ fn a_repository_is_deployed_on_push_and_reaches_only_its_stack() -> Result<()> {
     shoal(&cluster, &format!("stack follow --reset-host-keys --user ops app {url}"))?;
     in_task("ls /host/passwd")?;
 
+    // This stack is never deployed, and its name is a prefix of the other's ID.
+    let id = shoal(&cluster, "stack ls --format {{.ID}}")?;
+    shoal(&cluster, &format!("stack follow --detach {} {url}", &id[..8]))?;
+    shoal(&cluster, &format!("stack rm {}", &id[..8]))?;
+    ensure!(shoal(&cluster, "stack ls --format {{.Name}}")? == "app");
     shoal(&cluster, "stack rm app")?;
     ensure!(call_webhook(&cluster, &webhook)? == 404);
-    shoal(&cluster, &format!("stack follow --detach never {url}"))?;
-    shoal(&cluster, "stack rm never")?;
     ensure!(shoal(&cluster, "stack ls -q")?.is_empty());
     shoal(&cluster, "secret rm wiki_key")?;
     shoal(&cluster, "swarm update --dashboard none")?;
