@@ -13,6 +13,7 @@ import installation
 import kernel
 import neighbors
 import reboots
+import sources
 from rig import Rig
 
 SCENARIOS = [
@@ -26,7 +27,9 @@ SCENARIOS = [
     kernel.exec_enters_a_container_with_nested_cgroups,
     kernel.apparmor_confines_containers_and_allows_unix_sockets,
     kernel.cgroups_and_apparmor_work_on_debian_13,
+    sources.a_stack_follows_a_repository,
     installation.an_upgrade_restarts_the_daemon_and_no_container,
+    sources.a_followed_stack_keeps_its_data_through_a_move_and_a_restore,
     architectures.node_add_installs_the_arm64_deb,
     architectures.an_amd64_image_gets_no_task_on_the_arm64_node,
     architectures.the_arm64_node_builds_and_serves_an_image,
