@@ -2,7 +2,6 @@
 
 use crate::{
     activity::Activity,
-    limits::LINGER,
     shared::{Shared, lock},
 };
 use bytes::{Buf, Bytes};
@@ -13,6 +12,7 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
+    time::Duration,
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf},
@@ -42,6 +42,7 @@ pub(crate) struct ClientStream {
     socket: TcpStream,
     /// The bytes that were read together with the PROXY protocol header.
     buffered: Bytes,
+    linger_time: Duration,
     /// The end of the lingering close, once it has started.
     linger: Option<Pin<Box<Sleep>>>,
     _slots: (Slot, Option<AddressSlot>),
@@ -68,6 +69,7 @@ impl ClientStream {
             activity: Arc::default(),
             socket,
             buffered,
+            linger_time: shared.limits.linger,
             linger: None,
             _slots: (slot, address_slot),
         })
@@ -174,13 +176,13 @@ impl AsyncWrite for ClientStream {
         Pin::new(&mut self.get_mut().socket).poll_flush(cx)
     }
 
-    /// Sends a FIN, and then discards the client's data until its own FIN or for [`LINGER`].
+    /// Sends a FIN, and then discards the client's data until its own FIN or for the linger time.
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if this.linger.is_none() {
             ready!(Pin::new(&mut this.socket).poll_shutdown(cx))?;
         }
-        let linger = this.linger.get_or_insert_with(|| Box::pin(sleep(LINGER)));
+        let linger = this.linger.get_or_insert_with(|| Box::pin(sleep(this.linger_time)));
         let mut discarded = [0u8; 4096];
         while linger.as_mut().poll(cx).is_pending() {
             let mut buffer = ReadBuf::new(&mut discarded);

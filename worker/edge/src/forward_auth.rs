@@ -66,7 +66,10 @@ pub(crate) async fn check(
         return Err(Rejection::BadResponse);
     }
     headers::prepare_response(&mut response)?;
-    Ok(Verdict::Denied(response.map(|body| Content::Upstream(CheckedIncoming::new(body, is_http2))), lease))
+    Ok(Verdict::Denied(
+        response.map(|body| Content::Upstream(CheckedIncoming::of_response(body, is_http2))),
+        lease,
+    ))
 }
 
 /// Adds the auth service's cookies to a response. The task's own come last, so that a renewal cannot undo a logout.

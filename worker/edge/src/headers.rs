@@ -64,7 +64,7 @@ impl HeaderEdits {
 /// Turns a client's request into the one for a task. Returns the client's side of the tunnel if an upgrade is forwarded.
 pub(crate) fn prepare_request(
     head: &mut Parts,
-    body: &Incoming,
+    body: &impl Body,
     client: &Client,
     matched: &Matched,
 ) -> Result<Option<OnUpgrade>, Rejection> {
@@ -235,7 +235,7 @@ fn set_target(head: &mut Parts, matched: &Matched, is_http1: bool) -> Result<(),
 }
 
 /// Derives the framing from the body as it was parsed, never from the client's headers.
-fn set_length(head: &mut Parts, body: &Incoming, is_http1: bool) {
+fn set_length(head: &mut Parts, body: &impl Body, is_http1: bool) {
     let had_length = head.headers.remove(CONTENT_LENGTH).is_some();
     let expects_body = had_length || matches!(head.method, Method::POST | Method::PUT | Method::PATCH);
     let length = if body.is_end_stream() { Some(0) } else { body.size_hint().exact() };

@@ -5,11 +5,14 @@
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use std::{
     pin::Pin,
     task::{Context, Poll, ready},
+    time::Duration,
 };
+use tokio::{runtime::Handle, time::timeout};
 
 /// Error for a body that was not received in full.
 #[derive(Debug, thiserror::Error)]
@@ -25,18 +28,42 @@ pub(crate) enum BodyError {
 
 /// The body of a client's request or of a task's response.
 pub(crate) struct CheckedIncoming {
-    body: Incoming,
+    /// `None` only while this is dropped.
+    body: Option<Incoming>,
     is_http2: bool,
+    /// The time for which an unread rest is discarded after a drop.
+    linger: Option<Duration>,
 }
 
 impl CheckedIncoming {
-    pub fn new(body: Incoming, is_http2: bool) -> Self {
-        Self { body, is_http2 }
+    /// Wraps a task's body. Dropping it cancels the response.
+    pub fn of_response(body: Incoming, is_http2: bool) -> Self {
+        Self { body: Some(body), is_http2, linger: None }
+    }
+
+    /// Wraps a client's body.
+    ///
+    /// An HTTP/2 stream is reset if its response ends before its request. RFC 9113, 8.1 forbids a client to discard the response
+    /// then, but curl 7.88 does. So the client has `linger` to finish, as it has before an HTTP/1.1 connection closes.
+    pub fn of_request(body: Incoming, is_http2: bool, linger: Duration) -> Self {
+        Self { body: Some(body), is_http2, linger: is_http2.then_some(linger) }
     }
 
     /// Returns whether a body that has ended has neither `END_STREAM` nor its declared length.
     fn is_truncated(&self) -> bool {
-        self.is_http2 && !self.body.is_end_stream() && self.body.size_hint().exact() != Some(0)
+        self.is_http2 && !self.is_end_stream() && self.size_hint().exact() != Some(0)
+    }
+}
+
+impl Drop for CheckedIncoming {
+    fn drop(&mut self) {
+        // The stream stays open meanwhile, so the limit on a connection's streams also bounds these tasks.
+        if let Some(linger) = self.linger
+            && let Some(mut body) = self.body.take().filter(|body| !body.is_end_stream())
+            && let Ok(runtime) = Handle::try_current()
+        {
+            runtime.spawn(timeout(linger, async move { while let Some(Ok(_)) = body.frame().await {} }));
+        }
     }
 }
 
@@ -49,17 +76,18 @@ impl Body for CheckedIncoming {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let this = self.get_mut();
-        Poll::Ready(match ready!(Pin::new(&mut this.body).poll_frame(cx)) {
+        let Some(body) = &mut this.body else { return Poll::Ready(None) };
+        Poll::Ready(match ready!(Pin::new(body).poll_frame(cx)) {
             Some(frame) => Some(frame.map_err(BodyError::Read)),
             None => this.is_truncated().then_some(Err(BodyError::Truncated)),
         })
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.body.as_ref().is_none_or(Body::is_end_stream)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        self.body.as_ref().map(Body::size_hint).unwrap_or_default()
     }
 }

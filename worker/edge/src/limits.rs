@@ -18,9 +18,6 @@ pub(crate) const STREAMS_MAX: u32 = 250;
 /// The maximum size of the read buffer and of the write buffer of a connection or stream.
 pub(crate) const BUFFER_BYTES_MAX: usize = 128 << 10;
 
-/// The time for which a closing connection is still read. Unread data would reset it, and the client could lose the response.
-pub(crate) const LINGER: Duration = Duration::from_secs(2);
-
 /// The limits and timeouts of a proxy.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
@@ -36,6 +33,9 @@ pub struct Limits {
     pub idle: Duration,
     /// The time for which a client may send none of its request body, or accept none of a response.
     pub stall: Duration,
+    /// The time for which a closing connection, or the rest of an HTTP/2 request, is read and discarded. Unread data would
+    /// reset either, and the client could lose the response.
+    pub linger: Duration,
     /// Requests that a client may cancel on one connection within a third of the shortest of the three timeouts above.
     pub resets: u32,
     /// The time for connecting to a task.
@@ -71,6 +71,7 @@ impl Default for Limits {
             // Longer than in most clients' pools, so that the client closes first and no request races with the close.
             idle: Duration::from_secs(120),
             stall: Duration::from_secs(60),
+            linger: Duration::from_secs(2),
             resets: 2 * STREAMS_MAX,
             // Survives the loss of one SYN.
             connect: Duration::from_secs(2),

@@ -71,6 +71,7 @@ pub(crate) async fn handle(
 ) -> Response<ResponseBody> {
     let (head, body) = request.into_parts();
     let (is_head, is_http2) = (head.method == Method::HEAD, head.version == Version::HTTP_2);
+    let body = CheckedIncoming::of_request(body, is_http2, client.shared.limits.linger);
     let destination = routing::resolve(client, &head);
     let matched = match &destination {
         Ok(Destination::Route(matched)) => Some(matched),
@@ -139,7 +140,7 @@ async fn serve(
     client: &Client,
     matched: &Matched,
     mut head: Parts,
-    body: Incoming,
+    body: CheckedIncoming,
     exchange: &mut Exchange,
 ) -> Result<Response<Content>, Rejection> {
     let (shared, route) = (&*client.shared, &*matched.route);
@@ -201,7 +202,6 @@ async fn serve(
     }
     // A gRPC stream may be quiet for as long as it likes.
     let stall: Option<Duration> = (!is_h2c).then_some(shared.limits.stall);
-    let body = CheckedIncoming::new(body, is_http2);
     let mut request = Request::from_parts(head, RequestBody::new(body, spec, stall));
     let awaited = request.body().upload().filter(|_| request.headers().contains_key(EXPECT));
     if awaited.is_some() {
@@ -230,7 +230,7 @@ async fn serve(
             HeaderValue::try_from(cookie).expect("a cookie's name and a normalized path are visible ASCII"),
         );
     }
-    let response = response.map(|body| CheckedIncoming::new(body, is_h2c));
+    let response = response.map(|body| CheckedIncoming::of_response(body, is_h2c));
     if !spec.compress {
         return Ok(response.map(Content::Upstream));
     }

@@ -1,9 +1,9 @@
 //! Relays an upgraded connection, such as a WebSocket.
 
-use crate::{limits::LINGER, request::Exchange, shared::Shared};
+use crate::{request::Exchange, shared::Shared};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use std::{future::pending, io};
+use std::{future::pending, io, time::Duration};
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, split},
     time::sleep,
@@ -18,18 +18,18 @@ pub(crate) struct Tunnel {
 impl Tunnel {
     /// Relays until the task closes its side, a connection fails, or the grace period of a stop ends. The request is in flight until then.
     pub fn spawn(self, shared: &Shared, exchange: Exchange) {
-        let aborted = shared.aborted.child_token();
+        let (aborted, linger) = (shared.aborted.child_token(), shared.limits.linger);
         shared.connections.spawn(async move {
             // An error only ends the tunnel: both peers see their connection close.
             tokio::select! {
-                _ = self.relay() => {}
+                _ = self.relay(linger) => {}
                 () = aborted.cancelled() => {}
             }
             drop(exchange);
         });
     }
 
-    async fn relay(self) -> io::Result<()> {
+    async fn relay(self, linger: Duration) -> io::Result<()> {
         let task = self.task.await.map_err(io::Error::other)?;
         let client = self.client.await.map_err(io::Error::other)?;
         let (from_client, to_client) = split(TokioIo::new(client));
@@ -38,7 +38,7 @@ impl Tunnel {
             // A client that has closed its side may still wait for output. After an error, the task's last bytes may be unread.
             match pipe(from_client, to_task).await {
                 Ok(()) => pending::<()>().await,
-                Err(_) => sleep(LINGER).await,
+                Err(_) => sleep(linger).await,
             }
         };
         tokio::select! {

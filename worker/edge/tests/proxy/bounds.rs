@@ -4,7 +4,10 @@ use crate::harness::*;
 use bytes::Bytes;
 use edge::Limits;
 use http::Response;
+use http_body_util::BodyExt;
 use proto::model::Route;
+use std::time::Duration;
+use tokio::sync::mpsc;
 
 async fn bounded(limits: Limits, route: Route, task: &Task) -> Proxy {
     Proxy::with(limits, update(&[site(vec![route])]), &[task]).await
@@ -110,6 +113,37 @@ async fn a_stalled_http2_stream_ends_only_itself() {
     task.has_connections(1).await;
     slow.finish();
     assert_eq!(waiting.status().await, 200);
+}
+
+#[tokio::test]
+async fn an_http2_upload_is_not_reset_after_an_early_response_until_the_linger_time_ends() {
+    for (linger, path, status) in
+        [(LONG, "/manual", 200), (LONG, "/unrouted", 404), (Duration::ZERO, "/unrouted", 404)]
+    {
+        let mut task = Task::start();
+        let route = Route { path: "/manual".into(), ..secure(HOST, &task) };
+        let proxy = bounded(Limits { linger, ..Limits::default() }, route, &task).await;
+        let mut connection = proxy.connect_http2().await;
+        let ((feed, body), (reads, mut read)) = (streamed(), mpsc::unbounded_channel());
+        let body = body.map_frame(move |frame| {
+            reads.send(()).unwrap();
+            frame
+        });
+        let pending = connection.start(post(path, body.boxed_unsync())).await;
+        if status == 200 {
+            task.call().await.finish();
+        }
+        assert_eq!(pending.status().await, status);
+        if linger.is_zero() {
+            assert!(within(read.recv()).await.is_none());
+            continue;
+        }
+        // The client takes a chunk only when the proxy has read enough of the earlier ones.
+        for _ in 0..16 {
+            feed.send(vec![0; 1 << 20]);
+            assert!(within(read.recv()).await.is_some(), "{path}");
+        }
+    }
 }
 
 #[tokio::test]
