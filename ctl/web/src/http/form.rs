@@ -33,3 +33,10 @@ pub async fn read(body: &mut Incoming, limits: Limits) -> Result<Params, Status>
     };
     tokio::time::timeout(timeout, collect).await.map_err(|_| invalid("it timed out; try again".into()))?
 }
+
+/// Reads and discards a body that anyone can post. Closing a connection with unread data resets it, which can lose the response.
+pub async fn discard(body: &mut Incoming) {
+    let read = async { while let Some(Ok(_)) = body.frame().await {} };
+    // A slow sender gets its response anyway.
+    let _ = tokio::time::timeout(LOGIN.timeout, read).await;
+}

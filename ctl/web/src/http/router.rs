@@ -30,7 +30,9 @@ pub async fn handle(server: Server, mut request: Request) -> hyper::Response<Bod
     if let Some(secret) =
         request.uri().path().strip_prefix("/hooks/").filter(|_| request.method() == Method::POST)
     {
-        return match server.mode.notify_push(secret, request.headers()).await {
+        let notified = server.mode.notify_push(secret, request.headers()).await;
+        form::discard(request.body_mut()).await;
+        return match notified {
             Ok(()) => Response::empty(StatusCode::NO_CONTENT).0,
             Err(error) => Response::bytes(TEXT, api::describe(&error).to_owned()).failed(&error).0,
         };

@@ -163,7 +163,10 @@ fn start_cluster() -> Result<TestCluster> {
 }
 
 fn call_webhook(cluster: &TestCluster, url: &str) -> Result<u16> {
-    Ok(Client::internal(cluster)?.curl("m1", &format!("--data {{}} {url}"))?.status)
+    // More than the buffers of the proxy and the sockets hold, so that a response cannot ignore it.
+    let payload = cluster.dir().join("payload");
+    fs::write(&payload, vec![b' '; 16 << 20])?;
+    Ok(Client::internal(cluster)?.curl("m1", &format!("--data-binary @{} {url}", payload.display()))?.status)
 }
 
 #[test]
