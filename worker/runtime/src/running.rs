@@ -221,7 +221,7 @@ pub(crate) fn ask(dir: &ContainerDir, command: &Command) -> Result<Event, Runnin
     exchange(dir, command, &[]).map(|(event, _)| event)
 }
 
-/// Asks a shim something, giving it descriptors, and waits for its answer and what comes along.
+/// Sends a command with descriptors to a shim, and returns its response and descriptors.
 fn exchange(
     dir: &ContainerDir,
     command: &Command,
@@ -235,10 +235,18 @@ fn exchange(
     };
     let stream = connect().map_err(|source| RunningError::Connect { path: dir.path().into(), source })?;
     let exchanged = descriptors::exchange(&stream, &line(command), along);
-    // The end of the container may be told behind the answer; whoever waits for it finds it elsewhere.
+    // An exit event may follow the response. Waiters get it on their own connections.
     let answer =
         exchanged.and_then(|(answer, given)| Ok((serde_json::from_slice(first_line(&answer))?, given)));
-    answer.map_err(|source| RunningError::Answer { path: dir.path().into(), source })
+    answer.map_err(|source| {
+        let path = dir.path().into();
+        // An exiting shim writes its record, and then closes its socket with commands unread. A running one can drop a client too.
+        if dir.exit_record().exists() || connect().is_err() {
+            RunningError::Connect { path, source }
+        } else {
+            RunningError::Answer { path, source }
+        }
+    })
 }
 
 /// A way to the socket that is never too long for an address. The folder must stay open while
@@ -247,4 +255,35 @@ fn socket_path(dir: &ContainerDir) -> io::Result<(OwnedFd, PathBuf)> {
     let folder = open(dir.path(), OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC, Mode::empty())?;
     let path = PathBuf::from(format!("/proc/self/fd/{}", folder.as_raw_fd())).join(SOCKET);
     Ok((folder, path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{fs, os::unix::net::UnixListener, thread};
+
+    /// Returns the error of a command whose connection a shim closes after `before_closing`.
+    fn hang_up(before_closing: fn(&ContainerDir)) -> RunningError {
+        let directory = tempfile::tempdir().unwrap();
+        let dir = ContainerDir::at(directory.path());
+        let listener = UnixListener::bind(dir.path().join(SOCKET)).unwrap();
+        thread::scope(|scope| {
+            let asked = scope.spawn(|| ask(&dir, &Command::Stop).unwrap_err());
+            let connection = listener.accept().unwrap();
+            before_closing(&dir);
+            drop(connection);
+            asked.join().unwrap()
+        })
+    }
+
+    #[test]
+    fn a_shim_that_exits_during_a_command_is_not_reported_as_unresponsive() {
+        let recorded = hang_up(|dir| fs::write(dir.exit_record(), "").unwrap());
+        let removed = hang_up(|dir| fs::remove_file(dir.path().join(SOCKET)).unwrap());
+        for error in [recorded, removed] {
+            assert!(matches!(error, RunningError::Connect { .. }), "{error:?}");
+        }
+        let alive = hang_up(|_| {});
+        assert!(matches!(alive, RunningError::Answer { .. }), "{alive:?}");
+    }
 }
