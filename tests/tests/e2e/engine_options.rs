@@ -1,7 +1,7 @@
 //! The options of standalone containers that the runtime implements, through Docker's client.
 
 use anyhow::{Result, ensure};
-use std::{fs, os::unix::fs::MetadataExt, path::Path};
+use std::{fs, os::unix::fs::MetadataExt, path::Path, time::UNIX_EPOCH};
 use tests::{
     cluster::TestCluster,
     docker_clients::{docker, docker_clients},
@@ -109,7 +109,9 @@ fn limits_apply_at_once_and_survive_a_restart_with_the_writable_layer() -> Resul
 
         let result = docker(&["create", "--cpuset-cpus", "99999", "test:1"]);
         ensure!(format!("{result:?}").contains("is not available"), "{result:?}");
-        let events = docker(&["events", "--since", "1", "--until", "0s", "--format", "{{.Action}}"])?;
+        // The client would round `0s` down to a whole second, which can precede every event.
+        let until = (UNIX_EPOCH.elapsed()?.as_secs() + 1).to_string();
+        let events = docker(&["events", "--since", "1", "--until", &until, "--format", "{{.Action}}"])?;
         for action in ["exec_create: sh -c", "exec_start: sh -c", "exec_die"] {
             ensure!(events.contains(action), "no {action} in {events}");
         }
