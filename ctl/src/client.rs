@@ -7,9 +7,8 @@ use crate::{
     host::Host,
 };
 use hyper_util::rt::TokioIo;
-use proto::h2_coalesce::CoalescingStream;
 use proto::wire::{
-    InfoResponse, ListLocalNetworksRequest, ListManagersRequest, Role, access_client::AccessClient,
+    GetClusterRequest, InfoRequest, InfoResponse, ListManagersRequest, Role, access_client::AccessClient,
     alerts_client::AlertsClient, backups_client::BackupsClient, builds_client::BuildsClient,
     cluster_images_client::ClusterImagesClient, containers_client::ContainersClient,
     control_client::ControlClient, ingress_client::IngressClient, inventory_client::InventoryClient,
@@ -20,14 +19,15 @@ use proto::wire::{
     replication_client::ReplicationClient, stack_sources_client::StackSourcesClient,
     trust_client::TrustClient, volume_backups_client::VolumeBackupsClient,
 };
+use proto::{
+    feature_level::{OutdatedPeer, check_peer},
+    h2_coalesce::CoalescingStream,
+};
 use std::{
     io,
     time::{Duration, SystemTime},
 };
-use tonic::{
-    Code, Status,
-    transport::{Channel, Endpoint, Uri},
-};
+use tonic::transport::{Channel, Endpoint, Uri};
 
 /// Answers may be as large as a list of every task of a large cluster.
 const ANSWER_BYTES_MAX: usize = 1 << 30;
@@ -48,7 +48,11 @@ pub struct Client {
 impl Client {
     /// Connects to a daemon.
     pub async fn connect(host: &Host) -> Result<Client, ConnectError> {
-        let Host::Cluster(context) = host else { return greet(host, open(host).await?).await };
+        let Host::Cluster(context) = host else {
+            let client = greet(host, open(host).await?).await?;
+            client.check_daemon_level().await?;
+            return Ok(client);
+        };
         let UserConnection { stream, addr, is_outdated } = open_as_user(context).await?;
         let client = greet(host, stream).await?;
         if is_outdated || context.is_due(SystemTime::now()) {
@@ -61,11 +65,28 @@ impl Client {
                 Ok(()) | Err(_) => {}
             }
         }
-        client.discover_managers(context, addr).await;
+        tokio::join!(client.check_cluster_level(), client.discover_managers(context, addr)).0?;
         Ok(client)
     }
 
-    /// Updates a context's managers. The command does not depend on it: the leader may be older, or the file read-only.
+    /// Rejects a daemon that would ignore parts of a request. The command's own RPC reports any other failure.
+    async fn check_daemon_level(&self) -> Result<(), OutdatedPeer> {
+        let info = self.node().info(InfoRequest { version_only: true }).await;
+        info.ok()
+            .and_then(|info| info.into_inner().description)
+            .map_or(Ok(()), |it| check_peer("the daemon", it.feature_level))
+    }
+
+    /// Like [`Self::check_daemon_level`], for a context.
+    async fn check_cluster_level(&self) -> Result<(), OutdatedPeer> {
+        match tokio::time::timeout(DISCOVERY_TIMEOUT, self.control().get_cluster(GetClusterRequest {})).await
+        {
+            Ok(Ok(cluster)) => check_peer("the cluster", cluster.get_ref().feature_level),
+            Ok(Err(_)) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Updates a context's managers. The command does not depend on it: there may be no leader, and the file may be read-only.
     async fn discover_managers(&self, context: &Context, addr: String) {
         let mut access = self.access();
         let listed =
@@ -196,17 +217,6 @@ impl Client {
     /// Returns the client for this node's container engine.
     pub fn engine(&self) -> NodeEngineClient<Channel> {
         NodeEngineClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
-    }
-
-    /// Fails if the daemon predates NodeEngine. Such a daemon ignores the request fields that were added with it.
-    /// `purpose` completes the error, such as "to use 'system prune'".
-    pub async fn require_engine(&self, purpose: &str) -> Result<(), Status> {
-        match self.engine().list_local_networks(ListLocalNetworksRequest {}).await {
-            Err(status) if status.code() == Code::Unimplemented => {
-                Err(Status::unimplemented(format!("upgrade and restart the daemon {purpose}")))
-            }
-            _ => Ok(()),
-        }
     }
 
     /// The calls about this one node.

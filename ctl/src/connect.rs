@@ -31,6 +31,9 @@ pub enum ConnectError {
     /// Not an address.
     #[error(transparent)]
     Host(#[from] HostError),
+    /// The daemon or the cluster is too old for this client.
+    #[error(transparent)]
+    Outdated(#[from] proto::feature_level::OutdatedPeer),
     /// The token was not exchanged for a certificate.
     #[error("cannot log in with SHOAL_TOKEN")]
     Login(#[from] CertifyError),

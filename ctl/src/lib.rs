@@ -160,7 +160,7 @@ fn finish(session: &Session, outcome: Result<(), CliError>) -> ExitCode {
 /// Asks the node what it is, to explain a refusal. Without an answer the refusal stands as it is.
 async fn explained(session: &Session, error: CliError) -> CliError {
     let Ok(client) = session.client().await else { return error };
-    match client.node().info(InfoRequest {}).await {
+    match client.node().info(InfoRequest::default()).await {
         Ok(info) => error.with_info(&info.into_inner()),
         Err(_) => error,
     }

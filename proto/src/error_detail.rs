@@ -1,7 +1,6 @@
 //! Attaches [`ErrorDetail`]s to gRPC statuses and reads them, so that no caller depends on a message's wording.
 
 use crate::{
-    legacy_errors,
     model::{Problem, Problems},
     wire::{ErrorDetail, ErrorObject, ErrorReason},
 };
@@ -55,7 +54,7 @@ impl StatusExt for Status {
     }
 
     fn reason(&self) -> ErrorReason {
-        details(self).first().map_or_else(|| legacy_errors::status_reason(self), ErrorDetail::reason)
+        details(self).first().map_or(ErrorReason::Unspecified, ErrorDetail::reason)
     }
 }
 

@@ -63,10 +63,6 @@ pub struct CoalescingStream<S> {
     is_owed: Arc<AtomicBool>,
 }
 
-/// Former name of [`CoalescingStream`].
-#[deprecated(note = "renamed to `CoalescingStream`")]
-pub type Gathered<S> = CoalescingStream<S>;
-
 /// Follows what is written, to tell when a request or an answer is whole.
 #[derive(Debug, Default)]
 struct Frames {

@@ -15,6 +15,7 @@ pub mod duration;
 pub mod error_chain;
 pub mod error_detail;
 pub mod events;
+pub mod feature_level;
 pub mod file_list;
 pub mod framing;
 pub mod h2_coalesce;
@@ -23,7 +24,6 @@ pub mod htpasswd;
 pub mod http_path;
 pub mod http_proxy;
 pub mod image_reference;
-pub mod legacy_errors;
 pub mod log_cursor;
 pub mod log_lines;
 pub mod model;
@@ -38,18 +38,6 @@ pub mod traefik;
 pub mod wire;
 
 pub use proto_macros::rpc_service;
-
-/// The former name of [`aligned_timer`].
-#[deprecated(note = "renamed to `aligned_timer`")]
-pub mod nap {
-    pub use super::aligned_timer::*;
-}
-
-/// The former name of [`h2_coalesce`].
-#[deprecated(note = "renamed to `h2_coalesce`")]
-pub mod gathered {
-    pub use super::h2_coalesce::*;
-}
 
 #[cfg(test)]
 #[global_allocator]

@@ -5,6 +5,8 @@
 mod build_time;
 #[path = "audits/layers.rs"]
 mod layers;
+#[path = "audits/levels.rs"]
+mod levels;
 #[path = "audits/released.rs"]
 mod released;
 #[path = "audits/spec_fields.rs"]

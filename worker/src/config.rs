@@ -44,8 +44,6 @@ pub struct WorkerConfig {
     pub container_defaults: ContainerDefaults,
     /// The configured IPv4 subnet of the network `bridge`.
     pub bridge_subnet: Option<Ipv4Subnet>,
-    /// The file that exists while an upgrade can be rolled back.
-    pub upgrade_hold: Option<PathBuf>,
     /// Its network; also names the node.
     pub network: NetworkConfig,
     /// The daemon's sockets, which containers may mount.

@@ -58,7 +58,7 @@ pub trait Connector: Send + Sync + 'static {
 
     /// Returns the feature level to advertise, which is lower than the binary's until an upgrade is finalized.
     fn feature_level(&self) -> u32 {
-        proto::model::cluster::FEATURE_LEVEL
+        proto::feature_level::FEATURE_LEVEL
     }
 
     /// Returns the validity period of this node's certificate, if it has one.

@@ -51,6 +51,7 @@ pub mod ledger;
 mod load;
 mod log_archive;
 mod logs;
+mod migrate;
 mod network;
 mod proxies;
 mod recover;

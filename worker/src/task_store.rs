@@ -2,7 +2,7 @@
 
 use crate::{
     error::WorkerError,
-    ledger::{Ledger, LedgerError, copy_ledger},
+    ledger::{Ledger, LedgerError},
 };
 use proto::error_chain::Chain;
 use std::{
@@ -47,7 +47,7 @@ impl StoreCloser {
     }
 }
 
-/// Opens or creates the task store. The unencrypted store of an earlier version is encrypted and removed. Blocking.
+/// Opens or creates the task store.  Blocking.
 pub(crate) fn open(data_dir: &Path, key: &DataKey) -> Result<(Ledger, StoreCloser), WorkerError> {
     let (dir, key) = (ledger_dir(data_dir), key.clone());
     let closer = StoreCloser { current: Arc::new(Mutex::new(Some(Weak::new()))) };
@@ -55,16 +55,6 @@ pub(crate) fn open(data_dir: &Path, key: &DataKey) -> Result<(Ledger, StoreClose
         SealError::Disk(error) => WorkerError::Disk(error),
         error => WorkerError::Seal(error),
     })?;
-    let clear = data_dir.join("ledger");
-    if clear.is_dir() {
-        let earlier = SledDisk::open(&clear).map_err(WorkerError::Disk)?;
-        copy_ledger(&earlier, disk.as_ref()).map_err(WorkerError::Disk)?;
-        drop(earlier);
-        // If it stays, the next start copies it again.
-        if let Err(error) = std::fs::remove_dir_all(&clear) {
-            warn!(path = %clear.display(), %error, "task store encrypted; cannot remove the unencrypted copy");
-        }
-    }
     let opener = closer.clone();
     let reopen = move || {
         opener.open(&dir, &key).map_err(|error| match error {

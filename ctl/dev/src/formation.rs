@@ -206,7 +206,7 @@ async fn info(node: &Node) -> Result<Option<InfoResponse>, FormationError> {
         };
     };
     // One that ends while it is asked is found out at the next look.
-    Ok(client.node().info(InfoRequest {}).await.ok().map(tonic::Response::into_inner))
+    Ok(client.node().info(InfoRequest::default()).await.ok().map(tonic::Response::into_inner))
 }
 
 fn advertised(node: &Node) -> String {

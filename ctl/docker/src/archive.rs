@@ -8,12 +8,9 @@ use bytes::Bytes;
 use docker_core::container::file::{base, path_stat};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use http::{HeaderValue, StatusCode};
-use proto::{
-    legacy_errors,
-    wire::{
-        ContainerInput, ContainerRefusal, CopyInRequest, CopyOutRequest, FoundFile, LookRequest, StdinEnd,
-        container_input, container_output::Kind, container_request::Action,
-    },
+use proto::wire::{
+    ContainerInput, ContainerRefusal, CopyInRequest, CopyOutRequest, FoundFile, LookRequest, StdinEnd,
+    container_input, container_output::Kind, container_request::Action,
 };
 use std::{future::pending, pin::pin, time::Duration};
 use tokio::{sync::mpsc, time::timeout};
@@ -121,7 +118,7 @@ fn start_write<'a>(
 
 /// Gives a failed extraction Docker's status code.
 fn extraction_error(refused: ContainerRefusal) -> ApiError {
-    if legacy_errors::is_read_only(&refused) {
+    if refused.read_only {
         let message = format!("container rootfs or mounted volume is marked read-only: {}", refused.reason);
         return ApiError::new(StatusCode::FORBIDDEN, message);
     }

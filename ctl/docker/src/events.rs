@@ -87,7 +87,7 @@ impl Subscription {
             return;
         }
         let mut node = self.backend.node();
-        if let Ok(info) = node.info(InfoRequest {}).await {
+        if let Ok(info) = node.info(InfoRequest::default()).await {
             let info = info.into_inner();
             let cluster_id = info.cluster_id;
             self.node_id = info.node_id;

@@ -21,7 +21,6 @@ mod distribution;
 mod events;
 mod exec;
 mod execs;
-mod feature_level;
 mod handlers;
 mod hijack;
 mod image_transfers;

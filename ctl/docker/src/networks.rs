@@ -1,11 +1,9 @@
 //! Local, predefined and cluster networks. Local ones take precedence, and are served without quorum.
 
 use crate::{
-    ApiError, ApiResponse, Backend, Call, ClusterMembership, backend::Wait, feature_level::require, settling,
-    system::now_ms,
+    ApiError, ApiResponse, Backend, Call, ClusterMembership, backend::Wait, settling, system::now_ms,
 };
 use docker_core::{
-    feature_level,
     filters::{FilterError, Filters},
     matching,
     network::{
@@ -140,7 +138,6 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     };
     let id = match body.read(of_cluster.is_some())? {
         NewNetwork::Cluster(spec) => {
-            require(backend, feature_level::of_network(&spec)).await?;
             let created = backend.control()?.create_network(CreateNetworkRequest { spec: Some(spec) }).await;
             created.map_err(|status| ApiError::creating(exists, status))?.into_inner().id
         }
@@ -289,7 +286,7 @@ async fn surroundings(backend: &Backend, networks: Vec<String>) -> Result<Surrou
         for_services.list_services(ListServicesRequest {}),
         for_nodes.list_nodes(ListNodesRequest {}),
         for_tasks.list_tasks(ListTasksRequest { networks, brief: true, ..Default::default() }),
-        local.info(InfoRequest {}),
+        local.info(InfoRequest::default()),
     )?;
     Ok(Surroundings {
         services: services.into_inner().services,

@@ -1,8 +1,8 @@
 //! Creating, updating and removing services.
 
-use crate::{ApiError, ApiResponse, Backend, Call, feature_level::require, settling::create_service};
+use crate::{ApiError, ApiResponse, Backend, Call, settling::create_service};
 use docker_core::{
-    feature_level, names,
+    names,
     service::{self, as_sent},
 };
 use http::StatusCode;
@@ -42,7 +42,6 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     }
     let exists = format!("name conflicts with an existing object: service {} already exists", spec.name);
     let registry_login = call.registry_login(image(&spec))?;
-    require(backend, feature_level::of_service(&spec)).await?;
     let mut control = backend.control()?;
     promote_for(&mut backend.engine(), &mut control, &mut spec).await?;
     let created = create_service(control, CreateServiceRequest { spec: Some(spec), registry_login }).await;
@@ -61,7 +60,6 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
             let sent: Value = call.json().await?;
             let mut spec = service::read(sent.clone(), present.spec.clone(), call.version)?;
             as_sent::record(&sent, Some(&present), &mut spec);
-            require(backend, feature_level::of_service(&spec)).await?;
             promote_for(&mut backend.engine(), &mut control, &mut spec).await?;
             // None: as before, which is what `registryAuthFrom` asks for. A spec that comes back has its own login.
             let registry_login = call.registry_login(image(&spec))?;

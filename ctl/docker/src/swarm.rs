@@ -4,7 +4,6 @@ use crate::{ApiError, ApiResponse, Backend, Call, ClusterMembership, backend::LO
 use docker_core::{
     cluster::InspectedCluster,
     cluster_spec::{MemberBody, Settings},
-    feature_level,
 };
 use http::StatusCode;
 use proto::wire::{
@@ -34,7 +33,6 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     let present = cluster.spec.unwrap_or_default();
     let rotates_root = body.rotates_root();
     let spec = body.read(present.clone())?;
-    feature_level::check(&feature_level::of_cluster(&spec), cluster.feature_level)?;
     // Whoever wants a new token sends all settings along.
     if spec != present {
         control.update_cluster(UpdateClusterRequest { version, spec: Some(spec) }).await?;

@@ -55,7 +55,7 @@ pub fn version(backend: &Backend) -> ApiResponse {
 
 /// Describes the node, and on a manager its cluster. An unreachable leader is reported in the response, not as an error.
 pub async fn info(backend: &Backend) -> Result<ApiResponse, ApiError> {
-    let node = backend.node().info(InfoRequest {}).await?.into_inner();
+    let node = backend.node().info(InfoRequest::default()).await?.into_inner();
     let membership = (backend.place)();
     let cluster = match membership {
         ClusterMembership::Manager => Some(match timeout(BRIEF_WAIT, known(backend)).await {

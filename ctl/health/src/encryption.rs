@@ -5,10 +5,7 @@ use crate::{
     checks::data_path,
     problem::{Check, Harm, Object},
 };
-use proto::{
-    legacy_errors::encryption_obstacles,
-    wire::{EncryptionStage, EncryptionStatus},
-};
+use proto::wire::{EncryptionStage, EncryptionStatus};
 
 /// The stages of a switch.
 pub const STAGES: [&str; 3] = [
@@ -28,7 +25,7 @@ pub fn stage(status: &EncryptionStatus) -> usize {
 
 /// Returns the reasons why a switch or a key rotation is not complete.
 pub fn obstacles(status: &EncryptionStatus) -> impl Iterator<Item = &str> {
-    status.waiting.iter().map(String::as_str).take(encryption_obstacles(status))
+    status.waiting.iter().map(String::as_str).take(status.obstacles() as usize)
 }
 
 /// Describes the state for `info` and `status`.

@@ -34,7 +34,7 @@ macro_rules! client {
     };
 }
 
-/// Fetches what the channel's user may see. What older managers lack stays empty.
+/// Fetches what the channel's user may see.
 pub fn observe(channel: Channel) -> BoxFuture<'static, Result<Observed, Status>> {
     Box::pin(async move {
         let mut observed = objects(&channel).await?;
@@ -65,7 +65,7 @@ pub fn replicated_volumes(channel: Channel) -> BoxFuture<'static, Result<Vec<Rep
         let listed = client!(ReplicationClient, channel)
             .list_replicated_volumes(ListReplicatedVolumesRequest {})
             .await;
-        Ok(optional(listed)?.volumes)
+        Ok(listed?.into_inner().volumes)
     })
 }
 
@@ -74,7 +74,7 @@ pub fn stack_sources(channel: Channel) -> BoxFuture<'static, Result<Vec<StackSou
     Box::pin(async move {
         let listed =
             client!(StackSourcesClient, channel).list_stack_sources(ListStackSourcesRequest {}).await;
-        Ok(optional(listed)?.sources)
+        Ok(listed?.into_inner().sources)
     })
 }
 
@@ -84,19 +84,27 @@ async fn objects(channel: &Channel) -> Result<Observed, Status> {
         async { client!(ControlClient, channel).list_nodes(ListNodesRequest {}).await },
         async { client!(ControlClient, channel).list_services(ListServicesRequest {}).await },
         async {
-            optional(
-                client!(ClusterImagesClient, channel).list_cluster_images(ListClusterImagesRequest {}).await,
-            )
+            client!(ClusterImagesClient, channel)
+                .list_cluster_images(ListClusterImagesRequest {})
+                .await
+                .map(Response::into_inner)
         },
-        async { optional(client!(IngressClient, channel).list_routes(ListRoutesRequest {}).await) },
+        async {
+            client!(IngressClient, channel).list_routes(ListRoutesRequest {}).await.map(Response::into_inner)
+        },
         async {
             let request = ListVolumeBackupsRequest::default();
-            optional(client!(VolumeBackupsClient, channel).list_volume_backups(request).await)
+            client!(VolumeBackupsClient, channel).list_volume_backups(request).await.map(Response::into_inner)
         },
         async {
-            optional(client!(MonitoringClient, channel).get_health_signals(GetHealthSignalsRequest {}).await)
+            client!(MonitoringClient, channel)
+                .get_health_signals(GetHealthSignalsRequest {})
+                .await
+                .map(Response::into_inner)
         },
-        async { optional(client!(AlertsClient, channel).list_alerts(ListAlertsRequest {}).await) },
+        async {
+            client!(AlertsClient, channel).list_alerts(ListAlertsRequest {}).await.map(Response::into_inner)
+        },
         replicated_volumes(channel.clone()),
         stack_sources(channel.clone()),
     )?;
@@ -120,14 +128,6 @@ async fn objects(channel: &Channel) -> Result<Observed, Status> {
         channels: alerts.channels,
         ..Default::default()
     })
-}
-
-/// Substitutes an empty response for an RPC that older managers lack.
-fn optional<T: Default>(response: Result<Response<T>, Status>) -> Result<T, Status> {
-    match response {
-        Err(error) if error.code() == Code::Unimplemented => Ok(T::default()),
-        response => response.map(Response::into_inner),
-    }
 }
 
 /// Returns the IDs of the services whose tasks the rules need.
@@ -190,10 +190,7 @@ async fn releases_of(channel: Channel, stack: String) -> Result<Vec<Release>, St
         Ok(listed) => Ok(listed.into_inner().releases),
         // The name is from a label, which need not identify a stack that the user may read.
         Err(error)
-            if matches!(
-                error.code(),
-                Code::NotFound | Code::InvalidArgument | Code::PermissionDenied | Code::Unimplemented
-            ) =>
+            if matches!(error.code(), Code::NotFound | Code::InvalidArgument | Code::PermissionDenied) =>
         {
             Ok(Vec::new())
         }

@@ -1,7 +1,8 @@
 //! The input of the health rules.
 
 use proto::{
-    model::{alert::DEFAULT_THRESHOLDS, cluster::FEATURE_LEVEL, stack::STACK_LABEL},
+    feature_level::FEATURE_LEVEL,
+    model::{alert::DEFAULT_THRESHOLDS, stack::STACK_LABEL},
     wire::{
         AlertChannel, AlertThresholds, CertificateValidity, EdgeSpec, EncryptionStage, EncryptionStatus,
         HealthSignals, ListClusterImagesResponse, ListRoutesResponse, ListVolumeBackupsResponse, Node,

@@ -2,7 +2,6 @@
 
 use docker_core::{image::familiar, task::made_room, times};
 use proto::{
-    legacy_errors::wire_task_reason,
     model::{TaskReason, edge::EDGE_SERVICE},
     wire::{ClusterImage, DesiredState, ListRoutesResponse, SiteCertificate, SkippedRouter, Task, TaskState},
 };
@@ -21,7 +20,7 @@ pub fn one_line(text: &str) -> String {
 /// Returns why a task is waiting, is not ready, was preempted or has failed; empty otherwise.
 pub fn task_reason(task: &Task) -> String {
     let status = task.status.clone().unwrap_or_default();
-    let waits = match wire_task_reason(&status) {
+    let waits = match status.reason().into() {
         Some(TaskReason::PullingImage | TaskReason::WaitingForTask) => {
             task.desired() <= DesiredState::Running
         }

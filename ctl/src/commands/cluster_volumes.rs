@@ -1,8 +1,6 @@
 //! The `shoal volume` commands that go through the managers, for the volumes of any node.
 
-use super::{
-    Session, cluster_support, inspection, replication, several::Refusals, volume::FILTERS, volume_backups,
-};
+use super::{Session, inspection, replication, several::Refusals, volume::FILTERS, volume_backups};
 use crate::{
     args::volume::{AdoptArgs, LsArgs, RmArgs, VolumeInspectArgs},
     client::Client,
@@ -16,14 +14,10 @@ use crate::{
     parse::filters,
 };
 use docker_core::volume::matches;
-use proto::{
-    model::cluster::VOLUMES_LEVEL,
-    wire::{
-        AdoptVolumeRequest, ListClusterVolumesRequest, ListClusterVolumesResponse, LocalVolume,
-        RemoveClusterVolumeRequest,
-    },
+use proto::wire::{
+    AdoptVolumeRequest, ListClusterVolumesRequest, ListClusterVolumesResponse, LocalVolume,
+    RemoveClusterVolumeRequest,
 };
-use tonic::Status;
 
 /// Lists the volumes of all nodes.
 pub async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
@@ -70,7 +64,6 @@ pub async fn inspect(session: &Session, args: VolumeInspectArgs) -> Result<(), C
 /// Removes one copy of each volume.
 pub async fn rm(session: &Session, args: RmArgs) -> Result<(), CliError> {
     let client = session.client().await?;
-    require_records(&client).await?;
     let (node, mut refusals) = (args.node.unwrap_or_default(), Refusals::default());
     for name in args.names {
         let request =
@@ -86,7 +79,6 @@ pub async fn rm(session: &Session, args: RmArgs) -> Result<(), CliError> {
 /// Selects the copy that services use.
 pub async fn adopt(session: &Session, args: AdoptArgs) -> Result<(), CliError> {
     let client = session.client().await?;
-    require_records(&client).await?;
     let stack = args.stack.map(|stack| stack.to_string()).unwrap_or_default();
     let request = AdoptVolumeRequest { name: args.name.clone(), node: args.node, stack };
     client.inventory().adopt_volume(request).await.map_err(CliError::cluster)?;
@@ -99,7 +91,6 @@ pub async fn list(
     client: &Client,
     request: ListClusterVolumesRequest,
 ) -> Result<ListClusterVolumesResponse, CliError> {
-    require_records(client).await?;
     let listed =
         client.inventory().list_cluster_volumes(request).await.map_err(CliError::cluster)?.into_inner();
     for failure in &listed.failures {
@@ -107,13 +98,4 @@ pub async fn list(
         session.printer.warning(&format!("only the recorded volumes of node {node} are known: {error}"));
     }
     Ok(listed)
-}
-
-/// Fails until the cluster records volumes. An older leader would ignore parts of the requests.
-pub async fn require_records(client: &Client) -> Result<(), CliError> {
-    if cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level < VOLUMES_LEVEL {
-        let message = "the cluster does not record volumes yet: upgrade all managers";
-        return Err(CliError::cluster(Status::failed_precondition(message)));
-    }
-    Ok(())
 }

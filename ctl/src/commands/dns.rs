@@ -1,6 +1,6 @@
 //! `shoal dns`.
 
-use super::{Session, cluster_support, several::Refusals};
+use super::{Session, several::Refusals};
 use crate::{
     args::{
         context::LsArgs,
@@ -14,7 +14,6 @@ use crate::{
     },
     terminal,
 };
-use docker_core::feature_level::DNS_ZONES;
 use gotmpl::Value;
 use proto::wire::{AddDnsZoneRequest, DnsZone, ListDnsZonesRequest, RemoveDnsZoneRequest};
 
@@ -34,7 +33,6 @@ const LISTING: Listing = Listing {
 /// Runs a `dns` subcommand.
 pub async fn run(session: &Session, DnsCommand::Zone(command): DnsCommand) -> Result<(), CliError> {
     let client = session.client().await?;
-    cluster_support::require(&client, &[DNS_ZONES]).await?;
     match command {
         ZoneCommand::Add(args) => add(session, &client, args).await,
         ZoneCommand::Ls(args) => ls(session, &client, &args).await,

@@ -128,7 +128,7 @@ impl Watch<'_> {
                     && (status.code() == Code::FailedPrecondition
                         || (status.code() == Code::Unavailable && !self.has_begun)) =>
             {
-                let info = self.client.node().info(InfoRequest {}).await;
+                let info = self.client.node().info(InfoRequest::default()).await;
                 if !info.is_ok_and(|info| info.get_ref().state == "inactive") {
                     self.session
                         .printer

@@ -26,7 +26,7 @@ pub struct LogSearch<'a> {
 }
 
 impl<'a> LogSearch<'a> {
-    /// Starts a search. Older managers fail with `Code::Unimplemented`.
+    /// Starts a search.
     pub async fn open(
         session: &'a Session,
         client: &Client,

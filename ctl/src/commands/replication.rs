@@ -14,24 +14,22 @@ use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
 };
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// How long a volume may have a problem before a wait fails. It outlasts an election or a daemon's restart.
 const PROBLEM_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Lists the volumes that are replicated, or should be. Older managers have none.
+/// Lists the volumes that are replicated, or should be.
 pub async fn list(client: &Client) -> Result<ListReplicatedVolumesResponse, Status> {
-    match client.replication().list_replicated_volumes(ListReplicatedVolumesRequest {}).await {
-        Err(status) if status.code() == Code::Unimplemented => Ok(Default::default()),
-        listed => listed.map(tonic::Response::into_inner),
-    }
+    Ok(client.replication().list_replicated_volumes(ListReplicatedVolumesRequest {}).await?.into_inner())
 }
 
 /// Sets a volume's policy, or the default if `volume` is empty, to `on`, `off` or `default`. Returns the goal to wait for.
 pub async fn set(session: &Session, client: &Client, volume: &str, policy: &str) -> Result<Goal, CliError> {
     let enabled = (policy != "default").then_some(policy == "on");
     let request = SetReplicationRequest { volume: volume.to_owned(), enabled };
-    let response = client.replication().set_replication(request).await.map_err(rejection)?.into_inner();
+    let response =
+        client.replication().set_replication(request).await.map_err(CliError::cluster)?.into_inner();
     response.warnings.iter().for_each(|warning| session.printer.warning(warning));
     let listed =
         retry::until_over(session, &mut client.clone(), async |client: &Client| list(client).await.map(Some))
@@ -45,15 +43,6 @@ pub async fn set(session: &Session, client: &Client, volume: &str, policy: &str)
         |it: &ReplicatedVolume| it.name == volume || (volume.is_empty() && !it.group_id.is_empty());
     volumes.extend(listed.volumes.into_iter().filter(is_addressed).map(|it| it.name));
     Ok(Goal::InSync { volumes, required: Vec::new() })
-}
-
-fn rejection(status: Status) -> CliError {
-    CliError::cluster(match status.code() {
-        Code::Unimplemented => {
-            Status::failed_precondition("the cluster cannot replicate volumes yet: upgrade all managers")
-        }
-        _ => status,
-    })
 }
 
 /// Runs [`wait`] until Ctrl-C, which from then on no longer kills the process.

@@ -75,7 +75,11 @@ pub async fn by(client: &Client, name: &str) -> Result<ResolvedTarget, CliError>
 /// Replaces the error of a cluster RPC on a node outside a cluster, where the name can only be a container's.
 pub async fn explain_missing(client: &Client, name: &str, error: CliError) -> CliError {
     let is_outside = error.may_be_about_this_node()
-        && client.node().info(InfoRequest {}).await.is_ok_and(|info| info.get_ref().state == "inactive");
+        && client
+            .node()
+            .info(InfoRequest::default())
+            .await
+            .is_ok_and(|info| info.get_ref().state == "inactive");
     if is_outside { container::not_found(name) } else { error }
 }
 

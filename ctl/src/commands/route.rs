@@ -14,7 +14,7 @@ use crate::{
 use proto::wire::{ListRoutesRequest, ListRoutesResponse, Service};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// How long a deployment waits for proxies and certificates.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -84,8 +84,6 @@ pub async fn report(
         }
     };
     match (outcome, last) {
-        // Managers that predate routes do not translate Traefik's labels.
-        (Err(error), _) if error.has_code(Code::Unimplemented) => {}
         (Err(error), _) => warn(session, [format!("cannot list the routes: {}", error.report())]),
         (Ok(()), None) => {
             warn(session, ["the managers did not list the routes: see 'shoal route ls'".to_owned()])

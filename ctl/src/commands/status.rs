@@ -35,6 +35,6 @@ async fn is_manager(session: &Session, client: &Client) -> bool {
     if session.host.is_cluster() {
         return true;
     }
-    let info = client.node().info(InfoRequest {}).await;
+    let info = client.node().info(InfoRequest::default()).await;
     info.is_ok_and(|info| info.get_ref().state == "active" && info.get_ref().role() == Role::Manager)
 }

@@ -21,7 +21,7 @@ use std::{
 };
 use tempfile::TempPath;
 use tokio::sync::mpsc;
-use tonic::{Code, Status, Streaming};
+use tonic::{Status, Streaming};
 
 /// Writes a volume's archive to a file or to stdout.
 pub async fn export(session: &Session, args: ExportArgs) -> Result<(), CliError> {
@@ -112,18 +112,10 @@ async fn open(
     let client = session.client().await?;
     let (name, node) = (target.name.clone(), target.node.clone().unwrap_or_default());
     let (inputs, request) = begin("", Action::Volume(VolumeTransfer { name, node, ..transfer }));
-    let explain = |status: Status, daemons: &str| match status.code() {
-        Code::Unimplemented => {
-            Status::unimplemented(format!("upgrade {daemons} to export or import volumes"))
-        }
-        _ => status,
-    };
     let response = if target.node.is_some() || client.is_context() {
-        let response = client.containers().transfer_volume(request).await;
-        response.map_err(|status| CliError::cluster(explain(status, "all managers")))?
+        client.containers().transfer_volume(request).await.map_err(CliError::cluster)?
     } else {
-        let response = client.node().transfer_volume(request).await;
-        response.map_err(|status| CliError::node(explain(status, "and restart it")))?
+        client.node().transfer_volume(request).await.map_err(CliError::node)?
     };
     Ok((inputs, response.into_inner()))
 }

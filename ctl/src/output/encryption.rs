@@ -3,7 +3,6 @@
 pub use health::encryption::summary;
 use health::encryption::{STAGES, obstacles, stage, tunnel};
 use proto::{
-    legacy_errors::encryption_obstacles,
     model::data_path::WIREGUARD_PORT,
     wire::{DataPathSpec, EncryptionStage, EncryptionStatus, NetworkSpec},
 };
@@ -58,7 +57,7 @@ impl Progress {
 
 /// Returns the consequences for the nodes that are down.
 pub fn absent_nodes(status: &EncryptionStatus) -> impl Iterator<Item = &str> {
-    status.waiting.iter().map(String::as_str).skip(encryption_obstacles(status))
+    status.waiting.iter().map(String::as_str).skip(status.obstacles() as usize)
 }
 
 /// Returns whether all nodes that are up encrypt with a current key.

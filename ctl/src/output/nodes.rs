@@ -91,8 +91,6 @@ fn tls_word(node: &Node, cluster: &Cluster) -> &'static str {
     let root = cluster.root_rotation.as_ref().map_or(&cluster.root_identifier, |new| &new.root_identifier);
     match node.description.as_ref().map_or("", |said| &said.certificate_issuer) {
         "" => "Unknown",
-        // Managers of earlier versions don't say which is to take its place.
-        _ if root.is_empty() => "Unknown",
         issuer if issuer == root => "Ready",
         _ => "Needs Rotation",
     }

@@ -131,8 +131,8 @@ pub(super) fn is_temporary_target(target: &str) -> bool {
     TEMPORARY.iter().any(|directory| Path::new(target).starts_with(directory))
 }
 
-/// Returns the notices about volumes that the services start or stop keeping. `wanted` has the specs that were requested.
-pub fn notices(before: &[ServiceSpec], wanted: &[&ServiceSpec], after: &[&ServiceSpec]) -> Vec<String> {
+/// Returns the notices about volumes that the services start or stop keeping.
+pub fn notices(before: &[ServiceSpec], after: &[&ServiceSpec]) -> Vec<String> {
     let has = |spec: &ServiceSpec, mount: &Mount| {
         mounts_of(spec).iter().any(|it| in_first_slot(&it.source) == in_first_slot(&mount.source))
     };
@@ -141,12 +141,7 @@ pub fn notices(before: &[ServiceSpec], wanted: &[&ServiceSpec], after: &[&Servic
         let service = &spec.name;
         let old = before.iter().find(|it| it.name == *service);
         for mount in kept(spec).filter(|mount| old.is_none_or(|old| !has(old, mount))) {
-            let limit = if is_adopted(mount) { ", but fails over without it until you name it" } else { "" };
-            added.push(format!(
-                "  {service} keeps {} in {}{limit}",
-                mount.target,
-                in_first_slot(&mount.source)
-            ));
+            added.push(format!("  {service} keeps {} in {}", mount.target, in_first_slot(&mount.source)));
             example = example.or(Some(mount));
         }
         for mount in old.into_iter().flat_map(kept).filter(|mount| !has(spec, mount)) {
@@ -154,15 +149,6 @@ pub fn notices(before: &[ServiceSpec], wanted: &[&ServiceSpec], after: &[&Servic
             notices.push(format!(
                 "shoal: warning: service {service} no longer mounts its anonymous volume at {target}: the data stays in \
                  {volume} until you run `shoal volume rm --force --node NODE {volume}`"
-            ));
-        }
-        let requested = wanted.iter().copied().filter(|it| it.name == *service).flat_map(kept);
-        for mount in
-            requested.filter(|it| is_adopted(it) && !has(spec, it) && old.is_none_or(|old| !has(old, it)))
-        {
-            notices.push(format!(
-                "shoal: note: service {service} loses the data in {} with its task, until a deployment changes the service",
-                mount.target
             ));
         }
     }
@@ -200,7 +186,7 @@ mod tests {
         let declared = ["/db/", "/db/data/", "/cache", "/run/app", "relative"].map(String::from);
         let spec = named(&file, &inputs(&declared));
         assert_eq!(kept(&spec).map(|it| it.target.as_str()).collect::<Vec<_>>(), ["/file", "/db/data"]);
-        assert_eq!((notices(&[], &[], &[&spec]).len(), mounts_of(&spec).len()), (1, 5));
+        assert_eq!((notices(&[], &[&spec]).len(), mounts_of(&spec).len()), (1, 5));
     }
 
     #[test]
@@ -210,7 +196,7 @@ mod tests {
         assert!(has_one_task(&deployed, None) && !has_one_task(&scaled, None));
         let spec = named(&scaled, &Inputs { deployed: Some(&deployed), ..Default::default() });
         assert_eq!(mounts_of(&spec), mounts_of(&deployed));
-        assert!(notices(&[deployed], &[&spec], &[&spec]).is_empty());
+        assert!(notices(&[deployed], &[&spec]).is_empty());
     }
 
     #[test]

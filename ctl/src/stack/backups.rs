@@ -6,7 +6,7 @@ use super::{
 };
 use crate::parse::duration;
 use compose::{
-    At, Finding, Report,
+    At, Report,
     model::{Backup, Project},
 };
 use proto::{
@@ -101,15 +101,6 @@ fn convert(keys: &At<Backup>, project: &Project, stack: &str, report: &Report) -
     }
     report.take(&keys.place, &keys.path, policy.validate())?;
     Some(policy)
-}
-
-/// Returns the errors for a cluster whose leader would ignore the policies.
-pub fn unsupported(project: &Project, report: &Report) -> Vec<Finding> {
-    let message = "the cluster cannot back up volumes yet: upgrade all managers, or remove the key";
-    declared(project, "")
-        .into_iter()
-        .map(|(_, keys)| report.finding(&keys.place, &keys.path, message))
-        .collect()
 }
 
 #[cfg(test)]

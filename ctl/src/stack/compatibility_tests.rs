@@ -1,12 +1,8 @@
 //! Files that `docker compose` accepts, and redeploying them.
 
-use super::{
-    deployed::{convert_bridges, keep_binds},
-    tests::{loaded, shop_of},
-};
-use compose::Report;
+use super::tests::{loaded, shop_of};
 use proto::wire::{
-    CgroupOptions, ContainerSpec, DeviceWeight, KernelOptions, NetworkSpec, ServiceSpec, StackSpec,
+    CgroupOptions, ContainerSpec, DeviceWeight, KernelOptions, ServiceSpec, StackSpec,
     restart_policy::Condition,
 };
 
@@ -40,8 +36,6 @@ fn lenient_forms_equal_their_strict_forms() {
         ("healthcheck: {test: x, interval: 0s, timeout: 0ms, retries: 0}", "healthcheck: {test: x}", 0),
         ("healthcheck: {test: [CMD-SHELL, a, b]}", "healthcheck: {test: a b}", 1),
         ("cpuset: '', cpu_shares: 0, oom_kill_disable: false", "", 0),
-        ("cpuset: all, cpu_shares: 1, cpu_quota: [], domainname: lan", "domainname: lan", 3),
-        ("cpus: 1, cpu_quota: 5000", "cpus: 1", 1),
         (
             "volumes: [{type: volume, target: /a, x-anywhere: true}]",
             "volumes: [{type: volume, target: /a, volume: {labels: {shoal.anywhere: 'true'}}}]",
@@ -161,42 +155,17 @@ fn errors_omit_the_values_of_variables() {
 }
 
 #[test]
-fn a_short_bind_creates_its_source_unless_that_would_replace_tasks() {
-    let old = service("volumes: [{type: bind, source: /a, target: /b}]").0;
-    let redeployed = |keys: &str, deployed: &[ServiceSpec]| {
-        let text = file(keys);
-        let mut spec = shop_of("f.yml", &[("f.yml", &text)]).0;
-        keep_binds(&mut spec, &loaded("f.yml", &[("f.yml", &text)]).0.project, deployed);
-        first(&spec)
-    };
-    let short = "volumes: ['/a:/b']";
-    let new = redeployed(short, &[]);
-    assert!(container(new.clone()).mounts[0].bind.as_ref().unwrap().create_source);
-    assert_eq!(redeployed(short, std::slice::from_ref(&new)), new);
-    assert_eq!(redeployed(short, std::slice::from_ref(&old)), old);
+fn a_bind_in_short_syntax_creates_its_source() {
     let explicit = "volumes: [{type: bind, source: /a, target: /b, bind: {create_host_path: true}}]";
-    assert_eq!(redeployed(explicit, std::slice::from_ref(&old)), new);
-    let mut other_image = old;
-    other_image.task.as_mut().unwrap().container.as_mut().unwrap().image = "y".into();
-    assert_eq!(redeployed(short, &[other_image]), new);
+    let short = service("volumes: ['/a:/b']").0;
+    assert!(container(short.clone()).mounts[0].bind.as_ref().unwrap().create_source);
+    assert_eq!(short, service(explicit).0);
 }
 
 #[test]
-fn a_bridge_becomes_an_overlay_unless_it_exists() {
-    let text = file("") + "\nnetworks: {default: {driver: bridge, driver_opts: {com.example.tuning: 1}}}";
-    for (existing, driver, warnings) in [(None, "", 1), (Some(""), "", 0), (Some("bridge"), "bridge", 1)] {
-        let (mut spec, errors, ignored) = shop_of("f.yml", &[("f.yml", &text)]);
-        assert_eq!((errors, ignored.len()), (vec![], 1));
-        let network = |driver: &str| NetworkSpec { driver: driver.into(), ..spec.networks[0].clone() };
-        let deployed = existing.map(network);
-        let report = Report::default();
-        convert_bridges(
-            &mut spec,
-            &loaded("f.yml", &[("f.yml", &text)]).0.project,
-            deployed.as_slice(),
-            &report,
-        );
-        assert_eq!((spec.networks[0].driver.as_str(), report.warnings().len()), (driver, warnings));
+fn an_invalid_kernel_option_is_an_error() {
+    for keys in ["cpuset: all", "cpu_shares: 1", "cpu_quota: []", "cpus: 1, cpu_quota: 5000"] {
+        assert_eq!(shop_of("f.yml", &[("f.yml", &file(keys))]).1.len(), 1, "{keys}");
     }
 }
 

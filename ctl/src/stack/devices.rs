@@ -42,12 +42,6 @@ pub fn set(service: &Service, task: &mut TaskSpec, cx: &mut Converter) {
     }
 }
 
-/// Returns whether a service of a stack requests devices or generic resources.
-pub fn are_used(stack: &StackSpec) -> bool {
-    let mut tasks = stack.services.iter().filter_map(|service| service.spec.as_ref()?.task.as_ref());
-    tasks.any(|task| !task.generic.is_empty() || !task.devices.is_empty())
-}
-
 /// Marks the requested devices as shared, as they are in Compose. `generic_resources` stay exclusive, as in Swarm.
 pub fn share(stack: &mut StackSpec, project: &Project) {
     for service in project.services.values() {

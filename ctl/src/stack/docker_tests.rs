@@ -121,8 +121,11 @@ fn what_docker_prints_becomes_the_same_stack() {
         let (theirs, others, _) = shop_of("printed.yml", &[("printed.yml", &printed)]);
         assert_eq!((errors, others), (vec![], vec![]), "{name}");
         // Docker prints binds in long syntax, which does not create the source.
-        let deployed: Vec<_> = theirs.services.iter().filter_map(|service| service.spec.clone()).collect();
-        super::deployed::keep_binds(&mut ours, &loaded(&format!("{name}.yml"), &[]).0.project, &deployed);
+        let tasks = ours.services.iter_mut().filter_map(|service| service.spec.as_mut()?.task.as_mut());
+        for mount in tasks.flat_map(|task| &mut task.container).flat_map(|container| &mut container.mounts) {
+            mount.bind.iter_mut().for_each(|bind| bind.create_source = false);
+            mount.bind.take_if(|bind| *bind == Default::default());
+        }
         assert_eq!(ours, theirs, "{name}");
     }
 }

@@ -1,16 +1,7 @@
 //! The keys that Compose defines for containers on one engine: `container_name`, `links`, `volumes_from` and others.
 
-use super::{
-    fixed_addresses::drop_unsupported,
-    rejected,
-    tests::{loaded, shop_of},
-};
-use compose::Report;
-use proto::{
-    model::{Problem, Problems},
-    wire::{ErrorObject, ErrorReason, ServiceSpec, StackSpec, TaskSpec},
-};
-use tonic::{Code, Status};
+use super::tests::shop_of;
+use proto::wire::{StackSpec, TaskSpec};
 
 fn file(services: &str) -> String {
     format!("services: {{{services}}}\nnetworks: {{back: {{}}, front: {{}}}}\nvolumes: {{logs: {{}}}}")
@@ -104,10 +95,11 @@ fn a_single_replica_can_have_a_fixed_address() {
     let db = |address: &str, keys: &str| {
         format!("db: {{image: x, networks: {{back: {{ipv4_address: {address}}}}}, {keys}}}")
     };
-    let (mut spec, warnings) = stack(&db("10.9.0.5", ""));
+    let (spec, warnings) = stack(&db("10.9.0.5", ""));
     assert_eq!((task(&spec, "db").attachments[0].ipv4_address.as_str(), warnings.len()), ("10.9.0.5", 0));
+    let (_, errors, _) = shop_of("f.yml", &[("f.yml", &file(&db("10.9.0", "")))]);
+    assert!(matches!(&errors[..], [only] if only.contains("invalid IPv4 address")), "{errors:?}");
     for (address, keys, expected) in [
-        ("10.9.0", "", "ignored: invalid IPv4 address"),
         ("10.9.0.5", "scale: 2", "ignored: multiple tasks"),
         ("10.9.0.5", "deploy: {mode: global}", "ignored: multiple tasks"),
     ] {
@@ -115,43 +107,19 @@ fn a_single_replica_can_have_a_fixed_address() {
         assert!(warnings.iter().any(|warning| warning.contains(expected)), "{keys}: {warnings:?}");
         assert_eq!(task(&spec, "db").attachments[0].ipv4_address, "");
     }
-
-    let (read, _) = loaded("f.yml", &[("f.yml", &file(&db("10.9.0.5", "")))]);
-    let report = Report::default();
-    drop_unsupported(&mut spec, &read.project, 10, &report);
-    assert_eq!((task(&spec, "db").attachments[0].ipv4_address.as_str(), report.warnings().len()), ("", 1));
 }
 
 #[test]
-fn an_address_or_an_alias_that_the_managers_reject_is_removed() {
-    let services = "db: {image: x, container_name: sql, networks: {back: {ipv4_address: 10.9.0.5}}}";
-    let (mut spec, _) = stack(services);
-    let (read, _) = loaded("f.yml", &[("f.yml", &file(services))]);
-    let deployed: Vec<ServiceSpec> = spec.services.iter().filter_map(|it| it.spec.clone()).collect();
-    let report = Report::default();
-    let reworded = |reason| Problem { reason, value: "sql".into(), ..Problem::new("", "any wording") };
-    for (reason, is_removed) in [
-        (ErrorReason::AddressUnavailable, true),
-        (ErrorReason::AliasConflict, true),
-        (ErrorReason::Rejected, false),
-    ] {
-        let problems = Problems(vec![reworded(reason)]).within(&ErrorObject::new("service", "shop_db"));
-        let status = proto::error_detail::status(Code::FailedPrecondition, problems);
-        assert_eq!(
-            rejected::remove(&mut spec.clone(), &read.project, &[], &status, &Report::default()),
-            is_removed
-        );
+fn a_key_keeps_its_equals_sign() {
+    let mut spec = super::tests::shop(
+        "services: {web: {image: app, labels: &map {'a=b': c}, deploy: {labels: *map}, volumes: ['data:/data']}}\n\
+         volumes: {data: {driver: plugin, labels: *map, driver_opts: *map}}\n\
+         networks: {default: {labels: *map}}",
+    );
+    let service = spec.services.remove(0).spec.unwrap();
+    let mut container = service.task.unwrap().container.unwrap();
+    let (volume, network) = (container.mounts.remove(0).volume.unwrap(), spec.networks.remove(0));
+    for map in [service.labels, container.labels, volume.labels, volume.driver_options, network.labels] {
+        assert_eq!((map["a=b"].as_str(), map.get("a")), ("c", None));
     }
-    // The managers of 0.2 send only a message.
-    let mut remove = |deployed: &[ServiceSpec], errors: &str| {
-        rejected::remove(&mut spec, &read.project, deployed, &Status::failed_precondition(errors), &report)
-    };
-    let in_use = "network shop_front: other\nservice shop_db: ipv4_address: 10.9.0.5 is in use";
-    assert!(!remove(&deployed, in_use), "a deployed address is not given up");
-    assert!(remove(&[], in_use));
-    assert!(!remove(&[], in_use), "nothing is left to remove");
-    assert!(!remove(&[], "service shop_db: --network: alias `db` conflicts"));
-    assert!(remove(&[], "service shop_db: --network: alias `sql` conflicts"));
-    assert_eq!(aliases(&spec, "db"), ["shop_back=db"]);
-    assert_eq!((task(&spec, "db").attachments[0].ipv4_address.as_str(), report.warnings().len()), ("", 2));
 }

@@ -1,13 +1,10 @@
 //! Converts `post_start` and `pre_stop`.
 
 use super::converter::{Converter, is_true};
-use compose::{
-    Report,
-    model::{Hook, Project},
-};
+use compose::model::Hook;
 use proto::{
-    model::{cluster::FOLLOWERS_LEVEL, field_path::Field},
-    wire::{self, StackSpec},
+    model::field_path::Field,
+    wire::{self},
 };
 
 pub(super) fn convert(field: Field, hooks: &[Hook], cx: &mut Converter) -> Vec<wire::Hook> {
@@ -25,27 +22,4 @@ pub(super) fn convert(field: Field, hooks: &[Hook], cx: &mut Converter) -> Vec<w
         })
     };
     cx.list(field, hooks.iter().map(convert).collect())
-}
-
-/// Returns whether a service of the project has a hook.
-pub fn are_used(project: &Project) -> bool {
-    all(project).next().is_some()
-}
-
-/// Removes all hooks with a warning. Version 0.3 ignored them, so such a file must deploy during an upgrade.
-pub fn drop_unsupported(stack: &mut StackSpec, project: &Project, report: &Report) {
-    let tasks = stack.services.iter_mut().filter_map(|service| service.spec.as_mut()?.task.as_mut());
-    for container in tasks.filter_map(|task| task.container.as_mut()) {
-        (container.post_start, container.pre_stop) = Default::default();
-    }
-    for Hook { at, .. } in all(project) {
-        let message = format!(
-            "ignored: hooks need feature level {FOLLOWERS_LEVEL}; upgrade all managers, and deploy again"
-        );
-        report.warn(&at.place, &at.path, message);
-    }
-}
-
-fn all(project: &Project) -> impl Iterator<Item = &Hook> {
-    project.services.values().flat_map(|service| service.post_start.iter().chain(&service.pre_stop))
 }

@@ -1,17 +1,14 @@
 //! Converts `domainname`, `cpuset` and the other cgroup settings of a service.
 
-use super::{converter::Converter, spec::scoped};
-use compose::{
-    Report,
-    model::{KernelOption, Project, Service},
-};
+use super::converter::Converter;
+use compose::model::{KernelOption, Service};
 use proto::{
     convert::kernel_options::{check_with_cpu_limit, read},
     model::Problems,
-    wire::{self, DeviceWeight, KernelOptions, ServiceSpec, StackSpec, TaskSpec},
+    wire::{DeviceWeight, KernelOptions, TaskSpec},
 };
 
-/// Sets the valid options of a task whose limits are set, and warns about the others.
+/// Sets the valid options of a task whose limits are set, and reports the others.
 pub(super) fn set(service: &Service, task: &mut TaskSpec, cx: &Converter) {
     let has_cpu_limit = task.limits.is_some_and(|limits| limits.nano_cpus != 0);
     let accepted = &mut task.container.get_or_insert_default().kernel;
@@ -22,7 +19,7 @@ pub(super) fn set(service: &Service, task: &mut TaskSpec, cx: &Converter) {
             check_with_cpu_limit(options, &mut problems);
         }
         if let Some(problem) = problems.0.first() {
-            cx.warn(option, format!("ignored: {}", problem.message));
+            cx.report.error(&option.place, &option.path, problem.message.clone());
             continue;
         }
         *accepted = options.as_deref().map(Into::into);
@@ -59,29 +56,4 @@ fn caveat(option: &KernelOption, service: &Service) -> Option<&'static str> {
         KernelOption::Domainname(_) if has_host_uts => Some("has no effect with uts: host"),
         _ => None,
     }
-}
-
-/// Returns the names of the services that have options.
-pub fn users(stack: &StackSpec) -> impl Iterator<Item = &String> {
-    let specs = stack.services.iter().filter_map(|service| service.spec.as_ref());
-    specs.filter(|spec| has_options(spec)).map(|spec| &spec.name)
-}
-
-/// Warns about the options that the services `planned` by a dry run lack, because the managers defer or do not know them.
-pub fn warn_of_deferred(stack: &StackSpec, project: &Project, planned: &[wire::Service], report: &Report) {
-    for service in project.services.values() {
-        let name = scoped(&stack.name, &service.key);
-        let mut planned = planned.iter().filter_map(|service| service.spec.as_ref());
-        if users(stack).any(|user| *user == name) && planned.any(|it| it.name == name && !has_options(it)) {
-            for option in service.kernel_options.iter().chain(&service.disks.device_weights) {
-                let message =
-                    "ignored until all nodes run version 0.3 and a deployment replaces the service's tasks";
-                report.warn(&option.place, &option.path, message);
-            }
-        }
-    }
-}
-
-fn has_options(spec: &ServiceSpec) -> bool {
-    spec.task.iter().filter_map(|task| task.container.as_ref()).any(|container| container.kernel.is_some())
 }

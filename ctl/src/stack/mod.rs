@@ -10,14 +10,13 @@ mod confinement;
 mod container;
 pub mod container_names;
 mod converter;
-pub mod deployed;
 pub mod devices;
-pub mod fixed_addresses;
+mod fixed_addresses;
 mod follows;
 mod health;
-pub mod hooks;
+mod hooks;
 pub mod image_source;
-pub mod kernel_options;
+mod kernel_options;
 mod logging;
 mod mounts;
 mod network_spec;
@@ -29,7 +28,6 @@ mod placement;
 pub mod ports;
 pub mod pre_start;
 pub mod project_files;
-pub mod rejected;
 pub mod replication;
 mod resources;
 mod rollout;
@@ -37,13 +35,10 @@ mod routes;
 mod schedule;
 mod service;
 mod spec;
-pub mod split_keys;
 pub mod takeover;
 
 pub use payloads::contents;
-pub use spec::{
-    NAMESPACE, external_volumes, implicit_volumes, locate_rejection, locator, scoped, stack_spec,
-};
+pub use spec::{NAMESPACE, external_volumes, implicit_volumes, locate_rejection, scoped, stack_spec};
 
 #[cfg(test)]
 mod compatibility_tests;

@@ -6,8 +6,6 @@ use compose::model::{self, Project, Service};
 use proto::wire::{StackSpec, restart_policy::Condition, service_spec::Mode};
 
 /// Gives the awaited services without a restart policy Compose's default, `no`, instead of Swarm's.
-///
-/// This changes a service that version 0.2 deployed, whose task was replaced after every exit anyway.
 pub fn disable_restarts(stack: &mut StackSpec, project: &Project) {
     let awaited = project.services.values().filter(|service| is_awaited(service, project));
     let names: Vec<String> = awaited.map(|service| scoped(&stack.name, &service.key)).collect();

@@ -1,7 +1,7 @@
 //! Converts the `x-replication` keys of volumes and bind mounts.
 
 use super::spec::name_of;
-use compose::{At, Finding, Report, model::Project};
+use compose::{At, Report, model::Project};
 use std::collections::HashMap;
 
 /// Returns the policies by the cluster names of their volumes, and reports contradictions.
@@ -13,12 +13,6 @@ pub fn policies(project: &Project, stack: &str, report: &Report) -> HashMap<Stri
         }
     }
     policies
-}
-
-/// Returns the errors for a cluster whose leader would ignore the policies.
-pub fn unsupported(project: &Project, report: &Report) -> Vec<Finding> {
-    let message = "the cluster cannot replicate volumes yet: upgrade all managers, or remove the key";
-    declared(project, "").into_iter().map(|(_, key)| report.finding(&key.place, &key.path, message)).collect()
 }
 
 /// Returns the keys, with the names of their volumes or host paths.

@@ -40,7 +40,11 @@ pub fn locate_rejection(status: Status, project: &Project, stack: &str, report: 
 /// Returns a function that finds a problem in the Compose files, if they define its object.
 ///
 /// `report` is the one that the project was loaded with, which redacts the values of variables.
-pub fn locator(project: &Project, stack: &str, report: &Report) -> impl Fn(&Problem) -> Option<Finding> {
+pub(super) fn locator(
+    project: &Project,
+    stack: &str,
+    report: &Report,
+) -> impl Fn(&Problem) -> Option<Finding> {
     let mut origins = StackOrigins::default();
     convert(project, stack, &mut origins, &Report::default());
     move |problem| {

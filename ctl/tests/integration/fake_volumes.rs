@@ -1,4 +1,4 @@
-//! The fake daemon's operations on volumes. Its other RPCs are unimplemented, as on an older manager.
+//! The fake daemon's operations on volumes. Its other RPCs are unimplemented.
 
 use crate::fake::{Answers, Daemon, RpcResult, not_scripted};
 use proto::wire::{volume_backups_server::VolumeBackups, *};

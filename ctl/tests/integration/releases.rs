@@ -4,10 +4,7 @@ use crate::{
     fake::{Fake, Ran, Script},
     stacks::{folder, script, view},
 };
-use proto::{
-    model::cluster::RELEASES_LEVEL,
-    wire::{Cluster, Release, ReleaseFailure, ReleaseService, TaskState, release::State},
-};
+use proto::wire::{Cluster, Release, ReleaseFailure, ReleaseService, TaskState, release::State};
 use serde_json::{Value, json};
 
 const WAITING: &str = "waiting for service shop_migrate to complete";
@@ -33,7 +30,7 @@ fn start(releases: Vec<Vec<Release>>) -> Fake {
         releases: releases.into(),
         views: [view(&script().service, TaskState::Running, "")].into(),
         log: vec!["no such column".into()],
-        cluster: Some(Cluster { feature_level: RELEASES_LEVEL, ..Default::default() }),
+        cluster: Some(Cluster { feature_level: proto::feature_level::FEATURE_LEVEL, ..Default::default() }),
         ..script()
     })
 }
@@ -93,15 +90,6 @@ async fn a_release_that_cannot_be_followed_has_an_unknown_outcome() {
         (ran.status, &summary["Outcome"], &summary["OutcomeKnown"]),
         (1, &json!("failed"), &json!(false))
     );
-}
-
-#[tokio::test]
-async fn release_flags_are_rejected_below_their_feature_level() {
-    let fake = start(Vec::new());
-    fake.script().cluster = Some(Cluster { feature_level: RELEASES_LEVEL - 1, ..Default::default() });
-    let (ran, summary) = deploy(&fake, &["--cancel-running"]).await;
-    assert!(summary["Error"].as_str().unwrap().contains("needs feature level 13"), "{ran:?}");
-    assert_eq!((ran.status, fake.script().applied.len()), (2, 0));
 }
 
 #[tokio::test]

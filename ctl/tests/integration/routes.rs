@@ -46,7 +46,7 @@ fn certificate(host: &str, state: State) -> SiteCertificate {
     }
 }
 
-/// A cluster of level 12 in which `web` converges, and its certificate passes through the given states.
+/// A cluster  in which `web` converges, and its certificate passes through the given states.
 fn script(states: &[State]) -> Script {
     let listed = |state: &State| ListRoutesResponse {
         routes: vec![ListedRoute {
@@ -72,7 +72,7 @@ fn script(states: &[State]) -> Script {
     let mut script = Script {
         service: web(),
         views: [ServiceView { service: Some(web()), tasks: vec![task], ..Default::default() }].into(),
-        cluster: Some(Cluster { feature_level: 12, ..Default::default() }),
+        cluster: Some(Cluster { feature_level: proto::feature_level::FEATURE_LEVEL, ..Default::default() }),
         ..Default::default()
     };
     script.ingress.routes = states.iter().map(listed).collect();
@@ -107,25 +107,13 @@ async fn a_deployment_ends_with_the_command_that_accepts_the_terms_even_if_detac
 }
 
 #[tokio::test]
-async fn new_options_are_not_sent_to_a_cluster_that_would_ignore_them() {
-    let mut old =
-        Script { cluster: Some(Cluster { feature_level: 11, ..Default::default() }), ..script(&[]) };
-    old.service.spec.as_mut().unwrap().routes = None;
+async fn nothing_is_sent_to_a_daemon_before_the_previous_release() {
+    let mut old = script(&[]);
+    old.info.description = Some(proto::wire::NodeDescription { feature_level: 13, ..Default::default() });
     let fake = Fake::start(old);
-    for line in [
-        "service create --route shop.test:80 nginx",
-        "service update --route-add shop.test:80 web",
-        "service autoscale --max 3 --requests 5 web",
-        "network create -d overlay -o encrypted back",
-        "swarm update --encrypt",
-        "swarm update --acme-accept-terms",
-    ] {
-        let Ran { stderr, status, .. } = shoal(&fake, line).await;
-        assert_eq!(status, 2, "{line}: {stderr}");
-        assert!(stderr.contains("needs feature level 12, but the cluster has level 11"), "{line}: {stderr}");
-    }
-    let calls = fake.script().calls.clone();
-    assert!(!calls.iter().any(|call| call.starts_with("create") || call.starts_with("update")), "{calls:?}");
+    let Ran { stderr, status, .. } = shoal(&fake, "service create --route shop.test:80 nginx").await;
+    assert!(status == 1 && stderr.contains("upgrade all nodes to 0.4"), "{status}: {stderr}");
+    assert_eq!(fake.script().calls, [""; 0]);
 }
 
 #[tokio::test]

@@ -1,13 +1,10 @@
-//! Snapshots, restores and moves: leader changes, Ctrl-C, broken streams and older managers.
+//! Snapshots, restores and moves: leader changes, Ctrl-C and broken streams.
 
 use crate::{
     fake::{Fake, Script},
     fake_volumes::VolumeScript,
 };
-use proto::{
-    model::cluster::VOLUMES_LEVEL,
-    wire::{Cluster, VolumeOperation, VolumeSnapshotChunk},
-};
+use proto::wire::{VolumeOperation, VolumeSnapshotChunk};
 use std::{fs, process::Stdio};
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
@@ -66,29 +63,4 @@ async fn an_incomplete_download_keeps_the_previous_file() {
         let ran = fake.shoal(&["volume", "restore", "-o", path.to_str().unwrap(), "db"]).await;
         assert_eq!((ran.status, fs::read_to_string(&path).unwrap().as_str()), (status, "ab"), "{ran:?}");
     }
-}
-
-#[tokio::test]
-async fn older_managers_get_no_request_that_they_would_apply_in_part() {
-    let cluster = Some(Cluster { feature_level: VOLUMES_LEVEL - 1, ..Default::default() });
-    let (fake, directory) =
-        (Fake::start(Script { cluster, ..Default::default() }), tempfile::tempdir().unwrap());
-    let path = directory.path().join("compose.yaml");
-    let file = "services: {db: {image: app, volumes: ['db:/data']}}\nvolumes: {db: {x-backup: '@daily'}}";
-    fs::write(&path, file).unwrap();
-    let replicated = directory.path().join("replicated.yaml");
-    fs::write(&replicated, file.replace("x-backup: '@daily'", "x-replication: true")).unwrap();
-    for args in [
-        vec!["stack", "deploy", "-c", path.to_str().unwrap(), "shop"],
-        vec!["swarm", "update", "--volume-backup", "@daily"],
-        vec!["stack", "deploy", "-c", replicated.to_str().unwrap(), "shop"],
-        vec!["swarm", "update", "--volume-replication", "on"],
-        vec!["volume", "update", "--replication", "on", "db"],
-        vec!["node", "drain", "--move-volumes", "w1"],
-        vec!["volume", "restore", "--undo", "db"],
-    ] {
-        let ran = fake.shoal(&args).await;
-        assert!(ran.status != 0 && ran.stderr.contains("upgrade all managers"), "{args:?}: {ran:?}");
-    }
-    assert!(fake.script().applied.is_empty());
 }

@@ -62,7 +62,6 @@ rpcs! {
         list_services(ListServicesRequest) -> ListServicesResponse;
         list_stacks(ListStacksRequest) -> ListStacksResponse;
         list_tasks(ListTasksRequest) -> ListTasksResponse;
-        logs(LogsRequest) -> Streaming<LogChunk>;
         remove_network(RemoveNetworkRequest) -> RemoveNetworkResponse;
         remove_node(RemoveNodeRequest) -> RemoveNodeResponse;
         remove_payload(RemovePayloadRequest) -> RemovePayloadResponse;

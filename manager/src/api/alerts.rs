@@ -148,10 +148,9 @@ impl alerts_server::Alerts for AlertsService {
 
 fn of_alert(error: AlertError) -> Status {
     let code = match error {
-        AlertError::Unsupported
-        | AlertError::Standby
-        | AlertError::TooManyChannels(_)
-        | AlertError::TooManySilences(_) => Code::FailedPrecondition,
+        AlertError::Standby | AlertError::TooManyChannels(_) | AlertError::TooManySilences(_) => {
+            Code::FailedPrecondition
+        }
         AlertError::ChannelExists(_) => Code::AlreadyExists,
         AlertError::NoChannel(_) | AlertError::NoTarget(_) | AlertError::NoSilence => Code::NotFound,
         AlertError::Threshold(_) | AlertError::SilenceTooLong => Code::InvalidArgument,

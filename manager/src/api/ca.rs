@@ -19,6 +19,7 @@ use manager_core::{
 use pki::{Credentials, Issue, JoinToken, NodeIdentity, signer};
 use proto::{
     convert::{availability_or_active, check_description},
+    feature_level::check_peer,
     model::{Cluster, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus, Role, Timestamp},
     wire::{
         CertificateResponse, GetRootRequest, GetRootResponse, JoinRequest, JoinResponse, RenewRequest,
@@ -132,7 +133,8 @@ impl ca_server::Ca for CaService {
         loop {
             let cluster = self.cluster()?;
             let Admission { role, mut transaction } = admission(&cluster, &request.token, self.clock.now())?;
-            encryption::check_join(&cluster, request.feature_level, &request.encryption_error)
+            check_peer("this node", request.feature_level)?;
+            encryption::check_join(&cluster, &request.encryption_error)
                 .map_err(|error| Status::failed_precondition(error.to_string()))?;
             node::check_addresses(&self.store.snapshot(), addrs.iter().copied()).map_err(of_node)?;
             let node = self.newcomer(&request, role, &caller)?;

@@ -68,7 +68,6 @@ impl cluster_images_server::ClusterImages for ClusterImagesService {
         if let Some(user) = &author.person {
             access::check_write(user, &name.repository).map_err(denied)?;
         }
-        // An empty catalog has no such image, so managers of an older version never see the change.
         let (change, removed) = removal(&self.store.snapshot(), name).ok_or_else(unknown)?;
         match self.images.change(&author, vec![change]).await {
             Ok(_) => Ok(Response::new(removed)),

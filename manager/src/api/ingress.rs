@@ -19,7 +19,7 @@ use manager_core::{
 };
 use proto::{
     convert,
-    model::{HostPattern, cluster::check_ingress_level},
+    model::HostPattern,
     wire::{
         AddDnsZoneRequest, DnsZone, GetInternalCaRequest, InternalCa, ListCertificatesRequest,
         ListCertificatesResponse, ListDnsZonesRequest, ListDnsZonesResponse, ListRoutesRequest,
@@ -95,8 +95,6 @@ impl IngressService {
     async fn create_internal_ca(&self, state: &State) -> Result<(), Status> {
         let cluster =
             state.cluster().ok_or_else(|| Status::unavailable("the cluster is initializing; try again"))?;
-        check_ingress_level(cluster.feature_level)
-            .map_err(|error| Status::failed_precondition(format!("the internal CA {error}")))?;
         let ca = acme::new_internal_ca(cluster.id, Clock::wall())
             .map_err(|error| Status::internal(format!("cannot create the internal CA: {error}")))?;
         let transaction = Transaction::of(vec![Change::CreateInternalCa(Box::new(ca))]);

@@ -55,7 +55,7 @@ pub(super) fn authorize(
     let description = format!("{verb} volume {name} on node {host}");
     let unprivileged = transfer.unprivileged || user.is_some_and(|user| user.level < UserRole::Admin);
     let request = ContainerRequest {
-        // An older node parses the ID before it reports that it is too old for the action.
+        // The node parses the ID before it reads the action.
         task: TaskId::from_bits(0).to_string(),
         action: Some(Action::Volume(VolumeTransfer { unprivileged, stack, ..transfer })),
     };

@@ -108,7 +108,8 @@ mod tests {
         state::{Change, Transaction},
         testing::{cluster, node},
     };
-    use proto::model::{ManagerStatus, Timestamp, cluster::FEATURE_LEVEL};
+    use proto::feature_level::FEATURE_LEVEL;
+    use proto::model::{ManagerStatus, Timestamp};
 
     const ONE: NodeId = NodeId::from_bits(1);
     const TWO: NodeId = NodeId::from_bits(2);

@@ -17,7 +17,7 @@ pub use elections::{Call, FailureDetector};
 use elections::PreVoter;
 use manager_store::raft::{DiskThread, LogStore, RaftStoreError, SnapshotStore};
 use proto::wire::raft_server::RaftServer;
-use raft::{Feed, Network, OlderProgram, Raft, RaftId, RaftService, StateMachine, check_state};
+use raft::{Feed, Network, OlderProgram, PeerLevels, Raft, RaftId, RaftService, StateMachine, check_state};
 use snapshots::{Course, LOG_BYTES, level_of};
 use std::{future::Future, sync::Arc};
 use storage::disk::Disk;
@@ -77,11 +77,12 @@ impl Consensus {
         let machine = machine.behind(synced);
         let saved = feed.snapshot();
         check_state(&saved)?;
+        let peer_levels = PeerLevels::new(&feed);
         let raft = Raft::new(me, Arc::new(settings), network.clone(), log, machine)
             .await
             .map_err(|error| ConsensusError::Raft(error.to_string()))?;
         let store = Store::new(feed, raft.clone());
-        let voter = PreVoter::new(me, raft.clone(), network);
+        let voter = PreVoter::new(me, raft.clone(), network, peer_levels);
         let course = Course { level: level_of(&saved), written, saved: saved_bytes, log_bytes: LOG_BYTES };
         Ok(Self { raft, store, voter, course, closing: watch::Sender::new(false) })
     }

@@ -31,9 +31,6 @@ pub enum LogFailure {
     /// It sent no stored line for too long.
     #[error("its search timed out; narrow it with --since and --until")]
     TimedOut,
-    /// Its version predates searches.
-    #[error("its version cannot search logs; upgrade it")]
-    Outdated,
 }
 
 /// The subscriptions whose nodes have not opened their RPC yet. Clones share them.

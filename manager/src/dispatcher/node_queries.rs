@@ -71,7 +71,7 @@ impl NodeQueries {
     }
 
     async fn exchange(&self, node: NodeId, query: NodeQuery) -> Result<NodeQueryResult, QueryError> {
-        // An older node parses the ID before it reports that it is too old for the action.
+        // The node parses the ID before it reads the action.
         let request =
             ContainerRequest { task: TaskId::from_bits(0).to_string(), action: Some(Action::Query(query)) };
         let input = ContainerInput { kind: Some(container_input::Kind::Request(request)) };

@@ -7,11 +7,12 @@ use crate::{
     rpc::status::of_propose,
 };
 use manager_core::{
-    encryption, networks, routes,
+    networks, routes,
     state::{Change, Expect, ObjectId, Refusal, State, Transaction},
 };
 use proto::{
     convert::{WireError, check_description},
+    feature_level::check_peer,
     model::{
         DiskCondition, GenericResources, Node, NodeDescription, NodeId, NodeState, NodeStatus, Timestamp,
     },
@@ -33,7 +34,7 @@ struct Said {
 const ISSUER_CHARS_MAX: usize = 128;
 
 /// Records a node's description, address and readiness, and replaces its proxy if its binary has changed. Rejects a node that is
-/// too old for the cluster's data path.
+/// too old.
 pub async fn record(
     store: &Store,
     clock: Clock,
@@ -42,10 +43,7 @@ pub async fn record(
     register: Register,
 ) -> Result<(), Status> {
     let said = checked(caller, register)?;
-    if let Some(cluster) = store.latest().cluster() {
-        encryption::check_node(cluster, said.description.feature_level)
-            .map_err(|error| Status::failed_precondition(error.to_string()))?;
-    }
+    check_peer("this node", said.description.feature_level)?;
     change(store, id, |state, node| {
         let now = clock.now();
         let proxy = routes::replace_proxy(state, id, &said.description, now, &mut RandomIds);
@@ -67,7 +65,7 @@ pub async fn record_heartbeat(store: &Store, id: NodeId, heartbeat: Heartbeat) -
     change(store, id, |_, node| (told.noted(node), None)).await
 }
 
-/// What changes of a node while its session goes on. Older agents do not tell all of it.
+/// What changes of a node while its session goes on.
 struct NodeReport {
     certificate_issuer: String,
     disk: Option<DiskCondition>,

@@ -1,9 +1,6 @@
 //! What managers write down of a node's reports.
 
-use manager_core::{
-    queries::features::stores_reasons,
-    state::{Change, State},
-};
+use manager_core::state::{Change, State};
 use proto::{
     model::{NodeId, TaskId, TaskState, TaskStatus},
     wire::TaskReport,
@@ -27,10 +24,7 @@ fn change(state: &State, node: NodeId, told: TaskReport) -> Option<Change> {
             warn!(task = %id, "report ignored: only managers can mark a task as orphaned");
             None
         }
-        Ok(mut status) => {
-            status.reason = status.reason.filter(|_| stores_reasons(state));
-            state.is_news(id, &status).then_some(Change::ReportStatus { task: id, status })
-        }
+        Ok(status) => state.is_news(id, &status).then_some(Change::ReportStatus { task: id, status }),
         Err(error) => {
             warn!(task = %id, %error, "malformed report ignored");
             None
@@ -42,7 +36,6 @@ fn change(state: &State, node: NodeId, told: TaskReport) -> Option<Change> {
 mod tests {
     use super::*;
     use manager_core::testing::{TestHarness, node, service};
-    use proto::model::{TaskReason, cluster::REASONS_LEVEL};
 
     #[test]
     fn a_report_that_is_repeated_has_nothing_written() {
@@ -57,24 +50,5 @@ mod tests {
         assert_eq!(first, [Change::ReportStatus { task, status: status.clone() }]);
         first.into_iter().for_each(|change| harness.change(change));
         assert_eq!(changes(&harness.state, on, report()), []);
-    }
-
-    #[test]
-    fn a_reason_is_stored_only_once_all_managers_support_it() {
-        let mut harness = TestHarness::new();
-        let on = harness.add(node(1));
-        let web = harness.create(service("web"));
-        harness.pass();
-        let (task, now) = (harness.live(web)[0].id, harness.now);
-        let status = |reason| TaskStatus { state: TaskState::Rejected, reason, ..TaskStatus::new(now) };
-        let reported = status(Some(TaskReason::PullFailed));
-        for (level, stored) in [(REASONS_LEVEL - 1, None), (REASONS_LEVEL, reported.reason)] {
-            harness.edit_cluster(|cluster| cluster.feature_level = level);
-            let report = vec![TaskReport { task_id: task.to_string(), status: Some((&reported).into()) }];
-            assert_eq!(
-                changes(&harness.state, on, report),
-                [Change::ReportStatus { task, status: status(stored) }]
-            );
-        }
     }
 }

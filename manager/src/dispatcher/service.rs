@@ -16,10 +16,13 @@ use crate::{
     rpc::{forward::Via, status::leader_changing},
 };
 use futures::StreamExt;
-use proto::wire::{
-    AgentMessage, AttachContainerRequest, AttachContainerResponse, DetachContainersRequest,
-    DetachContainersResponse, ManagerMessage, PublishLogsRequest, PublishLogsResponse, Registered,
-    ServedOutput, agent_message, dispatcher_server, manager_message::Kind,
+use proto::{
+    feature_level::FEATURE_LEVEL,
+    wire::{
+        AgentMessage, AttachContainerRequest, AttachContainerResponse, DetachContainersRequest,
+        DetachContainersResponse, ManagerMessage, PublishLogsRequest, PublishLogsResponse, Registered,
+        ServedOutput, agent_message, dispatcher_server, manager_message::Kind,
+    },
 };
 use std::{
     future::ready,
@@ -101,7 +104,8 @@ impl dispatcher_server::Dispatcher for DispatcherService {
         let (messages, outbound) = mpsc::channel(OUTBOUND_WAITING);
         // Queued before the hub knows the session, so that no query can precede it.
         let heartbeat_period_ms = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
-        let registered = Kind::Registered(Registered { heartbeat_period_ms, generation });
+        let registered =
+            Kind::Registered(Registered { heartbeat_period_ms, generation, feature_level: FEATURE_LEVEL });
         messages.try_send(Ok(ManagerMessage { kind: Some(registered) })).expect("the queue is new");
         let seat = self.hub.open(node, via, number, messages.clone(), self.clock.now());
         if serves_containers {

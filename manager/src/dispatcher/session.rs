@@ -8,15 +8,12 @@ use super::{
 };
 use manager_core::{
     dispatch::{assignments::SentAssignments, edge_proxies::has_proxy, network_acks::NetworkAcks},
-    encryption::{self, DataPathError, SentDataPath},
+    encryption::SentDataPath,
     queries::credentials::login_for,
     state::{State, Transaction},
 };
 use proto::{
-    model::{
-        CarriedOut, DesiredState, Node, NodeId, Role, Task, TaskState, Timestamp, TunnelReport,
-        cluster::INGRESS_LEVEL,
-    },
+    model::{CarriedOut, DesiredState, NodeId, Role, Task, TaskState, Timestamp, TunnelReport},
     wire::{
         self, AgentMessage, Heartbeat, ManagerMessage, ManagerPeer, StatusAck, StatusReport, agent_message,
         manager_message::Kind,
@@ -57,8 +54,6 @@ enum End {
     NotLeader,
     #[error("the heartbeat period changed; agents must register again")]
     NewPeriod,
-    #[error(transparent)]
-    Unsupported(#[from] DataPathError),
     #[error("cannot store the status report: {0}")]
     Report(crate::consensus::store::ProposeError),
 }
@@ -158,7 +153,8 @@ impl Session {
         }
         // Both precede the assignments of the same state: a network must not start unencrypted, and a canary's weight must be in
         // effect before its task serves.
-        let mut said = Vec::from_iter(self.data_path_update(&state, node, sent)?);
+        let data_path = sent.data_path.update(&self.service.hub.data_paths(&state), self.node);
+        let mut said = Vec::from_iter(data_path.map(Kind::DataPath));
         said.extend(self.edge_updates(&state, sent).into_iter().map(Kind::Edge));
         said.extend(managers_to_tell(&state, node.spec.role, sent));
         said.extend(self.loads_to_ask_for(&state, sent));
@@ -202,16 +198,6 @@ impl Session {
             said.push(Kind::Assignments(message));
         }
         Ok((said, again))
-    }
-
-    /// Returns the change of the node's data path. The session of an older node ends if it would need one.
-    fn data_path_update(&self, state: &State, node: &Node, sent: &mut Sent) -> Result<Option<Kind>, End> {
-        let level = node.description.as_ref().map_or(0, |description| description.feature_level);
-        if level < INGRESS_LEVEL {
-            state.cluster().map_or(Ok(()), |cluster| encryption::check_node(cluster, level))?;
-            return Ok(None);
-        }
-        Ok(sent.data_path.update(&self.service.hub.data_paths(state), self.node).map(Kind::DataPath))
     }
 
     /// Returns the change of the proxies' configuration. It has private keys, so a node holds it only while it has a proxy.

@@ -41,7 +41,7 @@ impl VolumeRefresh {
         self.nodes(nodes, paths).await
     }
 
-    /// Refreshes the volumes and the given host paths on some nodes. Does nothing until the cluster records volumes.
+    /// Refreshes the volumes and the given host paths on some nodes.
     pub async fn nodes(
         &self,
         nodes: Vec<NodeId>,
@@ -49,9 +49,6 @@ impl VolumeRefresh {
     ) -> Result<Refreshed, ProposeError> {
         let mut refreshed = Refreshed::default();
         self.store.settle().await?;
-        if !self.store.latest().records_volumes() {
-            return Ok(refreshed);
-        }
         let as_of = self.store.latest().version();
         let data = Some(DataQuery { host_paths: paths.iter().cloned().collect() });
         let query = NodeQuery { data, ..Default::default() };

@@ -44,7 +44,7 @@ impl Images {
                 continue;
             }
             let tagged = image.split('@').next().unwrap_or_default();
-            let Some(name) = ImageName::parse(tagged).filter(|_| access::is_enabled(&state)) else {
+            let Some(name) = ImageName::parse(tagged) else {
                 continue;
             };
             let Target::Tag(tag) = &name.target else { continue };

@@ -235,19 +235,13 @@ impl distribution_server::Distribution for DistributionService {
         &self,
         request: Request<wire::ChangeCatalogRequest>,
     ) -> Result<Response<wire::ChangeCatalogResponse>, Status> {
-        let (via, state, request) = (caller_node(&request)?, self.state(), request.into_inner());
-        if !access::is_enabled(&state) {
-            return Err(Status::failed_precondition(
-                "the cluster cannot store images yet: upgrade all managers first",
-            ));
-        }
+        let (via, request) = (caller_node(&request)?, request.into_inner());
         let changes: Vec<CatalogChange> = rmp_serde::from_slice(&request.changes)
             .map_err(|error| Status::invalid_argument(format!("invalid catalog changes: {error}")))?;
         if changes.iter().any(|change| change.repository().is_none()) {
             return Err(Status::invalid_argument("only the leader changes replicas"));
         }
         let author = self.0.author(via, "ChangeCatalog", &request.user_id, &request.client_addr)?;
-        drop(state);
         if let Some(user) = &author.person {
             let checked = changes.iter().try_for_each(|change| access::check_change(user, change));
             checked.map_err(|denied| Status::permission_denied(denied.to_string()))?;

@@ -19,9 +19,6 @@ pub(super) async fn run(refresh: &VolumeRefresh) {
     let mut schedule = Schedule { queried: BTreeMap::new(), round_at: Instant::now() };
     loop {
         nap(TICK).await;
-        if !refresh.store.latest().records_volumes() {
-            continue;
-        }
         for node in refresh.queries.hub.stale_volumes.take() {
             schedule.queried.remove(&node);
         }

@@ -33,7 +33,8 @@ use components::Components;
 use futures::future::BoxFuture;
 use listener::serve;
 use proto::{
-    model::{Cluster, Node, cluster::FEATURE_LEVEL},
+    feature_level::FEATURE_LEVEL,
+    model::{Cluster, Node},
     wire::{JoinGroupRequest, membership_client::MembershipClient},
 };
 use std::{collections::BTreeMap, path::Path, time::Duration};

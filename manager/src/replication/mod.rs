@@ -10,10 +10,9 @@ mod service;
 use crate::{clock::RandomIds, consensus::store::Store, dispatcher::Hub, images::Images};
 use manager_core::{replication::Reports, state::State};
 use proto::{
-    model::{IdSource, Node, NodeId, cluster::STORAGE_LEVEL},
+    model::{IdSource, NodeId},
     wire::{ManagerMessage, ReplicationDemand, manager_message::Kind},
 };
-use replication_core::messages::NodeReport;
 use reports::ReportTable;
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -40,16 +39,12 @@ impl Replication {
         Self { store, hub, images, table: watch::Sender::default(), probing: Arc::default() }
     }
 
-    /// Returns the nodes' latest reports. A node that is too old to report is unsupported.
+    /// Returns the nodes' latest reports.
     pub(crate) fn reports(&self, state: &State) -> Reports {
         let (table, now) = (self.table.borrow(), Instant::now());
-        let too_old = || NodeReport {
-            unsupported: Some("its daemon is too old for replication: upgrade it".to_owned()),
-            ..NodeReport::default()
-        };
         let reports = state.nodes().filter_map(|node| {
             let report = table.get(node.id, now).and_then(|entry| entry.report.clone());
-            Some((node.id, report.or_else(|| is_too_old(node).then(too_old))?))
+            Some((node.id, report?))
         });
         reports.collect()
     }
@@ -78,11 +73,7 @@ impl Replication {
             let message = ManagerMessage { kind: Some(Kind::Replication(ReplicationDemand { probe_id })) };
             self.hub.outbound(node).is_some_and(|(_, session)| session.try_send(Ok(message)).is_ok())
         };
-        let nodes = state.nodes().filter(|node| !is_too_old(node)).map(|node| node.id);
+        let nodes = state.nodes().map(|node| node.id);
         nodes.filter(|&node| selects(node) && send(node)).collect()
     }
-}
-
-fn is_too_old(node: &Node) -> bool {
-    node.description.as_ref().is_some_and(|description| description.feature_level < STORAGE_LEVEL)
 }

@@ -145,7 +145,6 @@ pub fn of_payload(error: PayloadError) -> Status {
         PayloadError::InUse { .. }
         | PayloadError::InSettings { .. }
         | PayloadError::Fixed { .. }
-        | PayloadError::NeedsUpgrade(_)
         | PayloadError::NoCluster => Status::failed_precondition(error.to_string()),
     }
 }
@@ -170,10 +169,7 @@ pub fn of_person(error: PersonError) -> Status {
     match error {
         PersonError::NameTaken(_) => Status::already_exists(error.to_string()),
         PersonError::NotFound(_) => Status::not_found(error.to_string()),
-        PersonError::TooMany
-        | PersonError::Unsupported
-        | PersonError::NeedsUpgrade(_)
-        | PersonError::NoCluster => Status::failed_precondition(error.to_string()),
+        PersonError::TooMany | PersonError::NoCluster => Status::failed_precondition(error.to_string()),
     }
 }
 
@@ -258,8 +254,7 @@ pub fn of_source(error: SourceError) -> Status {
         | SourceError::NoServices(_) => Code::InvalidArgument,
         SourceError::NoVariable(..) => Code::NotFound,
         SourceError::Revoked => Code::Unauthenticated,
-        SourceError::Unsupported
-        | SourceError::TooMany
+        SourceError::TooMany
         | SourceError::NotFollowing(_)
         | SourceError::Following(_)
         | SourceError::Removing(_)

@@ -25,7 +25,7 @@ use manager_core::{
 };
 use proto::{
     aligned_timer::nap,
-    model::{BackupTarget, Timestamp, cluster::STORAGE_LEVEL},
+    model::{BackupTarget, Timestamp},
     wire::{
         self, ResticRepository, ResticSnapshot,
         repository_step::{Check, Forget, Init, Kind, List},
@@ -97,17 +97,7 @@ impl Bucket {
         let target = target.map(BackupTarget::try_from).transpose();
         let target = target.map_err(|error| Status::invalid_argument(error.to_string()))?;
         let state = store.current().await.map_err(of_propose)?;
-        if !state.records_volumes() {
-            return Err(Status::failed_precondition(
-                "this cluster does not support a bucket yet: upgrade all managers",
-            ));
-        }
         match &target {
-            Some(target) if target.verify_limit_bytes.is_some() && !state.has_level(STORAGE_LEVEL) => {
-                return Err(Status::failed_precondition(
-                    "--verify-limit needs feature level 14: upgrade all managers, and finalize the upgrade",
-                ));
-            }
             Some(target) => self.test(store, target).await?,
             None if state.backups().target.is_none() => {
                 return Err(Status::failed_precondition("the cluster has no bucket to remove"));

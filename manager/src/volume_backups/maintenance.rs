@@ -6,12 +6,9 @@ use manager_core::{
     backups,
     state::records::backups::{BackupSet, Location, OperationKind, OperationVolume},
 };
-use proto::{
-    model::cluster::STORAGE_LEVEL,
-    wire::{
-        ResticRepository, ResticSnapshot,
-        repository_step::{Check, Forget, Kind as Action, List},
-    },
+use proto::wire::{
+    ResticRepository, ResticSnapshot,
+    repository_step::{Check, Forget, Kind as Action, List},
 };
 use tonic::{Code, Status};
 use tracing::warn;
@@ -131,12 +128,9 @@ impl Driver<'_> {
         }
         // An interrupted run may have removed these without recording it.
         let expired = backups::expired(&self.state(), set, location, now);
-        let has_level = self.state().has_level(STORAGE_LEVEL);
         let update = |set: &mut BackupSet| match &listed {
             Ok(snapshots) => {
-                if has_level {
-                    set.record_destroyed(location, snapshots, &expired, now);
-                }
+                set.record_destroyed(location, snapshots, &expired, now);
                 set.reconcile(location, snapshots);
                 if reads_all {
                     set.record_check(location, None);

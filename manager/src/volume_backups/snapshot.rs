@@ -19,7 +19,7 @@ use manager_core::{
     },
 };
 use proto::{
-    model::{BackupMode, NodeId, cluster::STORAGE_LEVEL},
+    model::{BackupMode, NodeId},
     wire::{
         self, ResticSnapshot, VolumeStepResult,
         repository_step::{Kind as Action, Replicate},
@@ -108,13 +108,9 @@ impl Driver<'_> {
     async fn store(&self, set: &BackupSet, snapshot: Snapshot, probed: &VolumeStepResult) -> Option<Stored> {
         let mut remaining = backups::destinations(&self.state(), set);
         // A snapshot could reuse a damaged pack there.
-        let has_replacements = self.state().has_level(STORAGE_LEVEL);
         for location in remaining.extract_if(.., |location| set.is_damaged(*location)) {
-            let status = Status::data_loss(if has_replacements {
-                "its repository is damaged, and gets the snapshot once it is replaced"
-            } else {
-                "its repository is damaged, and is replaced once the upgrade of the cluster is finalized"
-            });
+            let status =
+                Status::data_loss("its repository is damaged, and gets the snapshot once it is replaced");
             self.pending().errors.push(self.failure("back up", set, location, &status));
         }
         if let Some(known) = set.snapshot(&snapshot.id)

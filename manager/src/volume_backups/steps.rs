@@ -112,11 +112,6 @@ impl Steps {
                         status.message()
                     )));
                 }
-                Code::Unimplemented => {
-                    return Err(Status::failed_precondition(format!(
-                        "node {hostname} is too old to back up or move volumes: upgrade it"
-                    )));
-                }
                 _ => return Err(on_node(&hostname, &status)),
             }
         };

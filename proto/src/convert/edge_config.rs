@@ -78,10 +78,9 @@ impl From<&EdgeRoute> for wire::EdgeRoute {
         };
         let dashboard = route.target == RouteTarget::Builtin(BuiltinServer::Dashboard);
         let RouteOwner { service: service_name, stack } = route.owner.clone();
-        let mut spec = wire::Route::from(&route.route);
+        let spec = wire::Route::from(&route.route);
         let auth = route.route.forward_auth.is_some().then(|| wire::EdgeAuth {
-            // An older proxy ignores forward auth, and denies every request if there are no users.
-            basic_auth: spec.basic_auth.replace(wire::BasicAuth::default()),
+            basic_auth: spec.basic_auth.clone(),
             service_id: route.auth.map(|auth| auth.service.to_string()).unwrap_or_default(),
             protocol: route.auth.map_or(0, |auth| wire::route::Protocol::from(auth.protocol).into()),
         });

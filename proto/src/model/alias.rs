@@ -1,6 +1,6 @@
 //! Further names of a service or task in a network.
 
-use super::name::{NAME_CHARS_MAX, is_extended_label, is_label};
+use super::name::{NAME_CHARS_MAX, is_label};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
@@ -29,11 +29,6 @@ impl Alias {
     /// Whether it is more than one name.
     pub fn has_dots(&self) -> bool {
         self.0.contains('.')
-    }
-
-    /// Whether versions before feature level 8 reject the alias: a label begins or ends with `-` or `_`.
-    pub fn is_extended(&self) -> bool {
-        self.0.split('.').any(is_extended_label)
     }
 }
 

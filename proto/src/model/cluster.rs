@@ -14,120 +14,8 @@ use std::{
     time::Duration,
 };
 
-/// The newest feature level this program understands. Raised when a change to the state is added
-/// that older programs can't apply; what nodes and managers say to each other needs none, as it is only added to.
-///
-/// | Level | What is new in the state |
-/// | --- | --- |
-/// | 1 | services, tasks, nodes, rollouts |
-/// | 2 | networks, their leases, published ports of every node, tasks connected one by one |
-/// | 3 | secrets and configs |
-/// | 4 | stacks, jobs, probes |
-/// | 5 | aliases with dots, services that another runtime runs |
-/// | 6 | managers that the group has let go, backups, generations of a cluster, trust in several roots, people and their roles, locked managers |
-/// | 7 | updates of services without what the state has already, changes that are put into bytes once for all logs and messages, with a short form for those of most tasks, certificates that others sign, managers that are replaced, where managers were before a founding, where slots have the data of their volumes, how nodes' disks are, limits of tasks on swap and disks, volumes of plugins, single containers in networks, logins of registries for all services, log drivers that send output elsewhere, affinities of services, taints of nodes, strategies of placement, jobs on a schedule, services whose number of tasks follows their load, down to none while nobody connects, services that read standard input, services that follow their image's tag, priorities of services and tasks that made room, tasks that are moved to nodes with fewer, devices by name, decisions that rest on what services can spare, which certificates of a node still count after their end |
-/// | 8 | the node access setting, tmpfs mount options, more permissive names |
-/// | 9 | the image catalog |
-/// | 10 | build constraints |
-/// | 11 | fixed IPv4 addresses of services, task addresses outside a network's IP range |
-/// | 12 | routes, certificates and the edge service, request-based autoscaling and rollouts, the data path port and encryption |
-/// | 13 | reasons in the status of tasks and rollouts, volume records, the path MTU, DNS zones, compression, forward auth and client data |
-/// | 14 | substitutes of lost tasks, host directories and anonymous volumes as volumes, scopes of services, followers, hooks, shared devices, long names |
-pub const FEATURE_LEVEL: u32 = 14;
-
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
 pub const AUDIT_BYTES: u64 = 1 << 20;
-
-/// First level at which the state records the volume bindings of slots. Replay of older logs depends on it.
-pub const HOMES_LEVEL: u32 = 7;
-
-/// First level at which [`ClusterSpec::node_access`] can be enabled.
-pub const NODE_ACCESS_LEVEL: u32 = 8;
-
-/// First level at which the cluster stores images.
-pub const IMAGE_CATALOG_LEVEL: u32 = 9;
-
-/// First level at which [`ClusterSpec::build_constraints`] can be set, and at which a node can build.
-pub const BUILDS_LEVEL: u32 = 10;
-
-/// First level at which a service can have a fixed IPv4 address, which may be outside the network's IP range.
-pub const FIXED_ADDRESS_LEVEL: u32 = 11;
-
-/// First level with routes and everything that depends on them, [`ClusterSpec::edge`] and [`ClusterSpec::data_path`].
-pub const INGRESS_LEVEL: u32 = 12;
-
-/// First level at which the state stores a [`TaskReason`](super::TaskReason) or a [`RolloutReason`](super::RolloutReason).
-pub const REASONS_LEVEL: u32 = 13;
-
-/// First level with volume records, bindings to host paths, and project files.
-pub const VOLUMES_LEVEL: u32 = 13;
-
-/// First level with releases.
-pub const RELEASES_LEVEL: u32 = 13;
-
-/// First level with [`DataPathSpec::mtu`].
-pub const PATH_MTU_LEVEL: u32 = 13;
-
-/// First level with DNS zones, the [newer route options](super::Route::level_13_option), and their Traefik labels.
-pub const ROUTE_OPTIONS_LEVEL: u32 = 13;
-
-/// First level at which a lost task is kept until its substitute has a node. An older leader could run both at once.
-pub const SUBSTITUTES_LEVEL: u32 = 14;
-
-/// First level at which everything that a stack writes on a node's disk is a volume.
-pub const STORAGE_LEVEL: u32 = 14;
-
-/// First level at which a service has a [`ServiceScope`](super::ServiceScope).
-pub const SCOPES_LEVEL: u32 = 14;
-
-/// First level with followers, lifecycle hooks, shared devices, and long names of services and networks.
-pub const FOLLOWERS_LEVEL: u32 = 14;
-
-/// The feature level at which stacks have sources: repositories, stored files and variables.
-pub const SOURCES_LEVEL: u32 = 14;
-pub use unreleased_levels::*;
-
-/// Levels of features that predate the first release, which has level 7.
-mod unreleased_levels {
-    macro_rules! levels {
-        ($($name:ident = $level:literal,)*) => {$(
-            /// Feature level that introduced the feature of this name.
-            #[deprecated(note = "every released version has this feature")]
-            pub const $name: u32 = $level;
-        )*};
-    }
-
-    levels! {
-        PAYLOADS_LEVEL = 3,
-        DOTTED_ALIASES_LEVEL = 5,
-        RUNTIMES_LEVEL = 5,
-        BACKUPS_LEVEL = 6,
-        LET_GO_LEVEL = 6,
-        LOCKS_LEVEL = 6,
-        PEOPLE_LEVEL = 6,
-        ROOT_ROTATION_LEVEL = 6,
-        TRUST_LEVEL = 6,
-        ATTACHED_LEVEL = 7,
-        AUTOSCALE_LEVEL = 7,
-        BRIEF_UPDATES_LEVEL = 7,
-        BUDGETS_LEVEL = 7,
-        DISKS_LEVEL = 7,
-        ENDPOINTS_LEVEL = 7,
-        ENTRY_BYTES_LEVEL = 7,
-        IMAGE_UPDATES_LEVEL = 7,
-        IO_LIMITS_LEVEL = 7,
-        LOG_DRIVERS_LEVEL = 7,
-        PLACEMENT_RULES_LEVEL = 7,
-        PRIORITIES_LEVEL = 7,
-        REBALANCING_LEVEL = 7,
-        REGISTRY_LOGINS_LEVEL = 7,
-        RENEWALS_LEVEL = 7,
-        REPLACEMENT_LEVEL = 7,
-        SCHEDULES_LEVEL = 7,
-        STDIN_LEVEL = 7,
-        VOLUME_PLUGINS_LEVEL = 7,
-    }
-}
 
 /// The cluster object; there is exactly one, made at init.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -185,8 +73,7 @@ pub struct Cluster {
     /// The DNS zones whose records it can change.
     #[serde(default, skip_serializing_if = "super::ClusterDns::is_default")]
     pub dns: super::ClusterDns,
-    /// The time at which it reached [`ROUTE_OPTIONS_LEVEL`] while it translated Traefik's labels. Older services keep the
-    /// translation of level 12 until they opt in, so that an upgrade publishes nothing.
+    /// Unused. Versions 0.3 and 0.4 stored the time before which services had fewer Traefik labels translated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub basic_labels_until: Option<Timestamp>,
 }
@@ -200,10 +87,6 @@ pub struct RemovedMember {
     /// which it was a manager before then are void.
     pub at: Option<Timestamp>,
 }
-
-/// Former name of [`RemovedMember`].
-#[deprecated(note = "renamed to `RemovedMember`")]
-pub type LetGo = RemovedMember;
 
 /// The cluster's settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -302,44 +185,6 @@ impl Default for ClusterSpec {
     }
 }
 
-/// Error for enabling node access in a cluster whose feature level is too low to store it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("needs feature level {NODE_ACCESS_LEVEL}, but the cluster has level {0}: upgrade all managers first")]
-pub struct NodeAccessUnsupported(pub u32);
-
-/// Checks that a cluster at `feature_level` can store this value of [`ClusterSpec::node_access`].
-pub fn check_node_access(enabled: bool, feature_level: u32) -> Result<(), NodeAccessUnsupported> {
-    if enabled && feature_level < NODE_ACCESS_LEVEL {
-        Err(NodeAccessUnsupported(feature_level))
-    } else {
-        Ok(())
-    }
-}
-
-/// Error for setting build constraints in a cluster whose feature level is too low to store them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("needs feature level {BUILDS_LEVEL}, but the cluster has level {0}: upgrade all managers first")]
-pub struct BuildConstraintsUnsupported(pub u32);
-
-/// Checks that a cluster at `feature_level` can store `count` [`ClusterSpec::build_constraints`].
-pub fn check_build_constraints(count: usize, feature_level: u32) -> Result<(), BuildConstraintsUnsupported> {
-    if count > 0 && feature_level < BUILDS_LEVEL {
-        Err(BuildConstraintsUnsupported(feature_level))
-    } else {
-        Ok(())
-    }
-}
-
-/// Error for using routes or data path settings in a cluster whose feature level is too low to store them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("needs feature level {INGRESS_LEVEL}, but the cluster has level {0}: upgrade all managers first")]
-pub struct IngressUnsupported(pub u32);
-
-/// Checks that a cluster at `feature_level` can store the features of [`INGRESS_LEVEL`].
-pub fn check_ingress_level(feature_level: u32) -> Result<(), IngressUnsupported> {
-    if feature_level < INGRESS_LEVEL { Err(IngressUnsupported(feature_level)) } else { Ok(()) }
-}
-
 /// The certificate authority that signs the nodes' certificates.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RootCa {
@@ -369,27 +214,5 @@ impl fmt::Debug for JoinTokens {
     /// Leaves the secrets out, so that they can't get into a log.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("JoinTokens").finish_non_exhaustive()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn build_constraints_cannot_be_set_below_their_feature_level() {
-        assert_eq!(check_build_constraints(1, 10), Ok(()));
-        assert_eq!(check_build_constraints(0, 9), Ok(()));
-        assert_eq!(check_build_constraints(1, 9), Err(BuildConstraintsUnsupported(9)));
-    }
-
-    #[test]
-    fn node_access_cannot_be_enabled_below_its_feature_level() {
-        assert_eq!(check_node_access(true, 8), Ok(()));
-        assert_eq!(check_node_access(false, 7), Ok(()));
-        assert_eq!(
-            check_node_access(true, 7).unwrap_err().to_string(),
-            "needs feature level 8, but the cluster has level 7: upgrade all managers first"
-        );
     }
 }

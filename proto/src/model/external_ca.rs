@@ -3,9 +3,6 @@
 use super::{Cluster, ClusterSpec, RootCa};
 use serde::{Deserialize, Serialize};
 
-/// The level from which on others than the managers may sign certificates.
-#[deprecated(note = "every released version has this feature")]
-pub const EXTERNAL_CAS_LEVEL: u32 = 7;
 /// The most that there may be: they are asked one after the other, and a node that joins waits for it.
 pub const EXTERNAL_CAS_MAX: usize = 4;
 

@@ -21,10 +21,6 @@ pub struct LimitedJoinToken {
     pub uses_left: Option<u32>,
 }
 
-/// Former name of [`LimitedJoinToken`].
-#[deprecated(note = "renamed to `LimitedJoinToken`")]
-pub type Grant = LimitedJoinToken;
-
 impl LimitedJoinToken {
     /// What people call it: the beginning of its digest.
     pub fn id(&self) -> String {

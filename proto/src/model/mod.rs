@@ -203,55 +203,5 @@ pub use ulimit::Ulimit;
 pub use user::{TokenDigest, User, UserRole};
 pub use volume_backup::{BackupMode, BackupPolicy, BackupTarget};
 
-// Former names, kept for existing clients.
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use cluster::LetGo;
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use join_token::Grant;
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use payload::Edition;
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use sparse::Seldom;
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use status_message::Remark;
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use task::Unusual;
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use user::Level;
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use user::Person;
-
 #[cfg(test)]
 mod text_tests;
-
-/// The former name of [`join_token`].
-#[deprecated(note = "renamed to `join_token`")]
-pub mod grant {
-    pub use super::join_token::*;
-}
-
-/// The former name of [`user`].
-#[deprecated(note = "renamed to `user`")]
-pub mod person {
-    pub use super::user::*;
-}
-
-/// The former name of [`status_message`].
-#[deprecated(note = "renamed to `status_message`")]
-pub mod remark {
-    pub use super::status_message::*;
-}
-
-/// The former name of [`sparse`].
-#[deprecated(note = "renamed to `sparse`")]
-pub mod seldom {
-    pub use super::sparse::*;
-}

@@ -56,11 +56,6 @@ impl Name {
     pub fn as_str(&self) -> &str {
         &self.0
     }
-
-    /// Whether versions before feature level 8 reject the name: it has a dot, or ends with `-` or `_`.
-    pub fn is_extended(&self) -> bool {
-        is_extended_label(&self.0)
-    }
 }
 
 /// Whether a string is a valid label of a name or an alias.
@@ -70,11 +65,6 @@ pub(super) fn is_label(text: &str) -> bool {
 
 fn has_label_characters(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_')
-}
-
-/// Whether versions before feature level 8 reject a string as a label.
-pub(super) fn is_extended_label(text: &str) -> bool {
-    !is_label(text) || text.starts_with(['-', '_']) || text.ends_with(['-', '_'])
 }
 
 impl TryFrom<String> for Name {
@@ -118,10 +108,10 @@ mod tests {
     #[test]
     fn names_are_dns_names() {
         for good in ["web", "a", "my-app_2", "A1", &"x".repeat(63)] {
-            assert!(!good.parse::<Name>().unwrap().is_extended(), "{good}");
+            assert!(good.parse::<Name>().is_ok(), "{good}");
         }
         for extended in ["shop.api", "php7.4", "web-", "shop_.base_"] {
-            assert!(extended.parse::<Name>().unwrap().is_extended(), "{extended}");
+            assert!(extended.parse::<Name>().is_ok(), "{extended}");
         }
         for bad in ["", "-web", "we b", "wéb", ".a", "a.", "a..b", &"x".repeat(64)] {
             assert!(Name::short(bad).is_err(), "{bad}");

@@ -50,6 +50,13 @@ pub struct Node {
     pub tunnel: Option<NodeTunnel>,
 }
 
+impl Node {
+    /// Returns whether its agent has ever registered. Until then, a node has no feature level, platform or resources.
+    pub fn has_registered(&self) -> bool {
+        self.description.as_ref().is_some_and(|description| description.feature_level > 0)
+    }
+}
+
 /// A worker's way to the place of a manager that is down, until that one is let go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replacement {

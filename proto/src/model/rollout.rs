@@ -163,7 +163,7 @@ pub struct Rollout {
     /// Since when it waits for the service's disruption budget, if it does.
     #[serde(default)]
     pub stuck_since: Option<Timestamp>,
-    /// Why it stopped, if a later decision depends on that. Read it with [`crate::legacy_errors::rollout_reason`].
+    /// Why it stopped, if a later decision depends on that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<RolloutReason>,
     /// Whether the 5xx check expects more responses of the new tasks, which extends the monitor period.

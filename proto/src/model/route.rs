@@ -157,18 +157,6 @@ impl Route {
         self.tls == RouteTls::Auto && self.host.is_wildcard() && !self.host.is_private()
     }
 
-    /// Returns an option that nodes below feature level 13 reject or ignore, if the route has one.
-    pub fn level_13_option(&self) -> Option<&'static str> {
-        let options = [
-            ("route option `forward-auth`", self.forward_auth.is_some()),
-            ("route option `protocol=https`", self.protocol == RouteProtocol::Https),
-            ("route option `tls=dns`", self.tls == RouteTls::Dns),
-            ("route option `compress`", self.compress),
-            ("a wildcard certificate", self.orders_wildcard()),
-        ];
-        options.into_iter().find_map(|(option, is_used)| is_used.then_some(option))
-    }
-
     /// Returns the container port, unless the route redirects.
     pub fn port(&self) -> Option<NonZeroU16> {
         match self.action {

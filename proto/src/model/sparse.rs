@@ -11,10 +11,6 @@ use std::{
 #[derive(Clone)]
 pub struct SparseBox<T>(Option<Box<T>>);
 
-/// Former name of [`SparseBox`].
-#[deprecated(note = "renamed to `SparseBox`")]
-pub type Seldom<T> = SparseBox<T>;
-
 /// What can be empty.
 pub trait Empty: Default + 'static {
     /// An empty one.

@@ -104,7 +104,7 @@ pub struct Stack {
     /// Secrets and configs that are removed as soon as no service uses them, or may go back to them, any more.
     #[serde(default)]
     pub leaving_payloads: BTreeSet<PayloadId>,
-    /// Whether `spec` has the kernel options of the Compose files. Below feature level 13 they are dropped.
+    /// Always set, and unused. Version 0.4 defers the kernel options of a stack without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub records_kernel_options: bool,
     /// Its time to live; `None` if it is permanent.

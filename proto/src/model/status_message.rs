@@ -24,10 +24,6 @@ const USUAL: [&str; 12] = [
 #[serde(from = "String", into = "String")]
 pub struct StatusMessage(Said);
 
-/// Former name of [`StatusMessage`].
-#[deprecated(note = "renamed to `StatusMessage`")]
-pub type Remark = StatusMessage;
-
 #[derive(Clone, PartialEq, Eq)]
 enum Said {
     /// Its place among the usual ones.

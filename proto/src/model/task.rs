@@ -85,10 +85,6 @@ pub struct TaskExtras {
     pub owner: Option<TaskId>,
 }
 
-/// Former name of [`TaskExtras`].
-#[deprecated(note = "renamed to `TaskExtras`")]
-pub type Unusual = TaskExtras;
-
 impl Empty for TaskExtras {
     const EMPTY: &'static Self = &Self {
         start_after: None,
@@ -204,7 +200,7 @@ pub struct TaskStatus {
     /// How many processes of its container the kernel has killed because memory was used up.
     #[serde(default)]
     pub oom_kills: u32,
-    /// Classifies `message` or `error`. Read it with [`crate::legacy_errors::task_reason`], because older nodes omit it.
+    /// Classifies `message` or `error`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<TaskReason>,
 }

@@ -65,10 +65,6 @@ impl TokenExpiry {
     }
 }
 
-/// Former name of [`User`].
-#[deprecated(note = "renamed to `User`")]
-pub type Person = User;
-
 /// What a person may do. Each may do what those before it may.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum UserRole {
@@ -79,10 +75,6 @@ pub enum UserRole {
     /// Decide about people, nodes and the cluster, and let services reach into nodes.
     Admin,
 }
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to `UserRole`")]
-pub use UserRole as Level;
 
 impl UserRole {
     /// Each with its word.
@@ -109,10 +101,6 @@ impl fmt::Display for UserRole {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a role: use viewer, operator or admin")]
 pub struct UserRoleError(String);
-
-/// Former name of [`UserRoleError`].
-#[deprecated(note = "renamed to `UserRoleError`")]
-pub type LevelError = UserRoleError;
 
 impl FromStr for UserRole {
     type Err = UserRoleError;

@@ -30,19 +30,14 @@ pub(super) struct Labels<'a> {
     pub(super) misplaced_routers: BTreeSet<&'a str>,
     /// The TCP ports that the service exposes or publishes.
     pub(super) ports: BTreeSet<u16>,
-    /// Whether the labels that feature level 13 added are translated.
-    pub(super) is_extended: bool,
     /// Whether the cluster can order wildcard certificates.
     pub(super) has_zones: bool,
 }
 
 impl<'a> Labels<'a> {
     /// Reads the service labels, as Traefik does in Swarm, or else the container labels, as it does with Compose.
-    pub(super) fn of(spec: &'a ServiceSpec, is_extended: bool) -> Self {
+    pub(super) fn of(spec: &'a ServiceSpec) -> Self {
         let mut labels = Self::read(&spec.labels);
-        if !is_extended {
-            return labels;
-        }
         // Jobs, such as `pre_start` steps and one-off runs, inherit the container labels of a routed service.
         let mut container =
             if spec.mode.is_job() { Self::default() } else { Self::read(&spec.task.container.labels) };
@@ -72,7 +67,7 @@ impl<'a> Labels<'a> {
         if let Some(port) = labels.fallback_port.filter(|_| ports.len() != 1) {
             ports = BTreeSet::from([port]);
         }
-        Self { ports, is_extended, ..labels }
+        Self { ports, ..labels }
     }
 
     fn read(labels: &'a BTreeMap<String, String>) -> Self {

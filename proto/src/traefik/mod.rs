@@ -21,7 +21,6 @@ use crate::{
 };
 use labels::Labels;
 use router::Router;
-use std::collections::BTreeSet;
 
 /// The maximum number of hosts and paths in all rules of a service. Most routes have one router for HTTP and one for HTTPS.
 const TERMS_MAX: usize = 2 * ROUTES_MAX;
@@ -56,12 +55,12 @@ type Outcome = Result<Vec<Route>, String>;
 
 /// Translates a service's labels. Routes of an earlier translation in `spec` are ignored.
 pub fn translate(spec: &ServiceSpec) -> Translation {
-    translate_labels(spec, Labels::of(spec, true))
+    translate_labels(spec, Labels::of(spec))
 }
 
 /// Translates like [`translate`], for a cluster that has a DNS zone and so can order wildcard certificates.
 pub fn translate_with_zones(spec: &ServiceSpec) -> Translation {
-    translate_labels(spec, Labels { has_zones: true, ..Labels::of(spec, true) })
+    translate_labels(spec, Labels { has_zones: true, ..Labels::of(spec) })
 }
 
 /// Translates like [`translate`] or [`translate_with_zones`], with the middlewares of those `services` that are in the same stack.
@@ -70,27 +69,9 @@ pub fn translate_in_stack<'a>(
     services: impl Iterator<Item = &'a ServiceSpec>,
     has_zones: bool,
 ) -> Translation {
-    let mut labels = Labels { has_zones, ..Labels::of(spec, true) };
+    let mut labels = Labels { has_zones, ..Labels::of(spec) };
     shared::resolve(&mut labels, spec, services);
     translate_labels(spec, labels)
-}
-
-/// Translates only the labels that feature level 12 supports. The routers that need more are skipped with `reason`.
-pub fn translate_basic(spec: &ServiceSpec, reason: &str) -> Translation {
-    limit_to_basic(spec, translate(spec), reason)
-}
-
-/// Translates like [`translate_basic`], given the service's full translation.
-pub fn limit_to_basic(spec: &ServiceSpec, extended: Translation, reason: &str) -> Translation {
-    let basic = translate_labels(spec, Labels::of(spec, false));
-    let routers = |routes: &[Route]| -> BTreeSet<String> {
-        routes.iter().filter_map(|route| route.traefik_router.clone()).collect()
-    };
-    let served = routers(&basic.routes);
-    let mut translation = Translation { routes: basic.routes, skipped: extended.skipped };
-    translation.skipped.retain(|skipped| !served.contains(&skipped.router));
-    routers(&extended.routes).difference(&served).for_each(|router| translation.skip(router, reason));
-    translation.sorted()
 }
 
 fn translate_labels(spec: &ServiceSpec, labels: Labels<'_>) -> Translation {

@@ -29,12 +29,11 @@ pub(super) struct Middlewares<'a> {
     strip_prefixes: Option<&'a str>,
     removes_credentials: bool,
     hsts: Hsts,
-    is_extended: bool,
 }
 
 impl<'a> Middlewares<'a> {
     pub(super) fn read(router: &Options<'_>, labels: &Labels<'a>) -> Result<Self, String> {
-        let mut middlewares = Self { is_extended: labels.is_extended, ..Self::default() };
+        let mut middlewares = Self::default();
         for name in middleware_names(router) {
             let added = match labels.middlewares.get(name) {
                 Some(options) => options.iter().try_for_each(|(key, value)| middlewares.add(key, value)),
@@ -78,13 +77,12 @@ impl<'a> Middlewares<'a> {
                 false
             }
             ("redirectscheme.permanent", _) | ("redirectscheme.port", "443") => false,
-            _ if self.is_extended => self.add_extended(key, value)?,
-            _ => return Err(unsupported(key)),
+            _ => self.add_extended(key, value)?,
         };
         if is_repeated { Err(format!("another middleware also sets {key}: merge them")) } else { Ok(()) }
     }
 
-    /// Applies an option that needs feature level 13, and returns whether it was set before.
+    /// Applies an option of compression or forward auth, and returns whether it was set before.
     fn add_extended(&mut self, key: &str, value: &str) -> Result<bool, String> {
         match (key, boolean(value)) {
             ("compress", Some(is_on)) => self.route.compress = Some(is_on),
@@ -192,11 +190,9 @@ pub(super) fn set_backend(
             }
             ("server.scheme", "http") => {}
             ("server.scheme", "h2c") => route.protocol = wire::route::Protocol::H2c.into(),
-            ("server.scheme", "https") if labels.is_extended => {
-                route.protocol = wire::route::Protocol::Https.into()
-            }
+            ("server.scheme", "https") => route.protocol = wire::route::Protocol::Https.into(),
             // It commonly turns off the verification of the task's certificate, which the proxies never verify.
-            ("serverstransport", _) if labels.is_extended => {}
+            ("serverstransport", _) => {}
             ("passhostheader", _) if boolean(value) == Some(true) => {}
             ("sticky" | "sticky.cookie", _) if boolean(value).is_some() => {
                 if boolean(value) == Some(true) {

@@ -76,9 +76,6 @@ impl<'a> Router<'a> {
                 exact_path: term.exact_path,
                 ..template.clone()
             })?;
-            if !labels.is_extended && route.orders_wildcard() {
-                return Err("a wildcard certificate cannot be ordered".to_owned());
-            }
             if routes.iter().all(|other| route.conflict_with(other).is_none()) {
                 routes.push(route);
             }

@@ -15,7 +15,7 @@ pub fn defines_middlewares(spec: &ServiceSpec) -> bool {
 
 /// Returns whether a router names a middleware that its own service does not define.
 pub fn uses_shared_middleware(spec: &ServiceSpec, router: &str) -> bool {
-    let labels = Labels::of(spec, true);
+    let labels = Labels::of(spec);
     let names = labels.routers.get(router).map(middleware_names).unwrap_or_default();
     names.iter().any(|name| !labels.middlewares.contains_key(name))
 }
@@ -36,7 +36,7 @@ pub(super) fn resolve<'a>(
         .filter(|other| {
             stack_of(&other.labels) == stack && other.name != spec.name && defines_middlewares(other)
         })
-        .map(|other| Labels::of(other, true))
+        .map(|other| Labels::of(other))
         .filter(|other| other.enabled == Some(true))
         .flat_map(|other| other.middlewares);
     for (name, options) in definitions.filter(|(name, _)| missing.contains(name)) {

@@ -124,9 +124,6 @@ fn newer_middlewares_become_options_only_in_the_extended_translation() {
     assert_eq!(Vec::from_iter(auth.headers), ["x-email", "x-user"]);
     assert_eq!(Vec::from_iter(route.response_headers.into_values()), ["max-age=600; preload", "SAMEORIGIN"]);
     assert_eq!(route.request_headers["x-site"], "shop");
-    let basic = translate_basic(&spec, "opt in");
-    assert_eq!(Vec::from_iter(basic.routes.iter().map(Route::address)), ["blog.test"]);
-    assert_eq!(basic.skipped, [SkippedRouter { router: "shop".into(), reason: "opt in".into() }]);
 }
 
 #[test]
@@ -134,8 +131,6 @@ fn container_labels_count_unless_the_service_labels_have_routers() {
     let mut spec = service(&[SHOP, "services.web.loadbalancer.server.scheme=https"]);
     spec.task.container.labels = std::mem::take(&mut spec.labels);
     assert_eq!(translate(&spec).routes[0].protocol, RouteProtocol::Https);
-    let basic = translate_basic(&spec, "opt in");
-    assert_eq!((basic.routes.len(), basic.skipped.len()), (0, 1));
     assert_eq!(summary(&ServiceSpec { mode: ServiceMode::GlobalJob, ..spec.clone() }), "");
     spec.labels = service(&[ADMIN]).labels;
     assert_eq!(summary(&spec), "shop.test/admin -shop");
@@ -174,10 +169,10 @@ fn a_shared_middleware_needs_one_definition_in_the_same_stack() {
 }
 
 #[test]
-fn a_wildcard_router_needs_a_zone_and_the_extended_translation() {
+fn a_wildcard_router_needs_a_zone() {
     let spec = service(&["routers.all.rule=Host(`*.example.com`)"]);
-    let translations = [translate_basic(&spec, "opt in"), translate(&spec), translate_with_zones(&spec)];
-    assert_eq!(translations.map(|it| (it.routes.len(), it.skipped.len())), [(0, 1), (0, 1), (1, 0)]);
+    let translations = [translate(&spec), translate_with_zones(&spec)];
+    assert_eq!(translations.map(|it| (it.routes.len(), it.skipped.len())), [(0, 1), (1, 0)]);
 }
 
 #[test]

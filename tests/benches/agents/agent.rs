@@ -7,7 +7,8 @@ use crate::{
 use anyhow::{Context, Result, bail};
 use pki::{Credentials, Peer};
 use proto::{
-    model::{DiskCondition, ExitStatus, NodeDescription, TaskId, Timestamp, cluster::FEATURE_LEVEL},
+    feature_level::FEATURE_LEVEL,
+    model::{DiskCondition, ExitStatus, NodeDescription, TaskId, Timestamp},
     wire::{
         AgentMessage, Heartbeat, ManagerMessage, PluginNames, Register, agent_message,
         dispatcher_client::DispatcherClient, manager_message::Kind,

@@ -32,6 +32,6 @@ impl TestCluster {
     /// Returns a daemon's response to the `Info` RPC.
     pub fn node_info(&self, node: &str) -> Result<InfoResponse> {
         let client = self.on(self.node(node).client())?;
-        self.call(async { Ok(client.node().info(InfoRequest {}).await?.into_inner()) })
+        self.call(async { Ok(client.node().info(InfoRequest::default()).await?.into_inner()) })
     }
 }

@@ -10,8 +10,9 @@ use super::{
     world::World,
 };
 use crate::invariants::{agents_clean_up, state_never_goes_back};
-use proto::model::{
-    NodeDescription, NodeId, Task, TaskId, Timestamp, cluster::FEATURE_LEVEL, parse_generic_resources,
+use proto::{
+    feature_level::FEATURE_LEVEL,
+    model::{NodeDescription, NodeId, Task, TaskId, Timestamp, parse_generic_resources},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -5,10 +5,9 @@ use regex_lite::Regex;
 use std::{fs, io, path::Path};
 
 /// The files that may match text, and whose text that is.
-const ALLOWED: [&str; 4] = [
+const ALLOWED: [&str; 3] = [
     "ctl/docker/src/build/file_sync.rs", // the Docker client's
     "manager/acme/src/transport.rs",     // rustls's
-    "proto/src/legacy_errors.rs",        // that of older releases
     "proto/storage/src/disk/error.rs",   // sled's
 ];
 
@@ -19,10 +18,10 @@ fn comparison() -> Regex {
     Regex::new(&format!(r"{subject}\s*({operator})\s*({text})")).expect("the pattern is valid")
 }
 
-#[test]
-fn only_the_file_for_older_releases_matches_our_own_messages() -> io::Result<()> {
+/// Returns the sorted paths of the files whose product code matches a pattern.
+pub(super) fn product_files_with(pattern: &Regex) -> io::Result<Vec<String>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let (comparison, mut found) = (comparison(), Vec::new());
+    let mut found = Vec::new();
     for directory in ["ctl", "manager", "proto", "worker"] {
         for path in rust_files(&root.join(directory))? {
             let file = path.strip_prefix(&root).expect("the file was found there").to_string_lossy();
@@ -31,12 +30,18 @@ fn only_the_file_for_older_releases_matches_our_own_messages() -> io::Result<()>
             }
             let source = fs::read_to_string(&path)?;
             let product = source.split("#[test]").next().and_then(|text| text.split("mod tests {").next());
-            if product.is_some_and(|text| comparison.is_match(text)) {
+            if product.is_some_and(|text| pattern.is_match(text)) {
                 found.push(file.into_owned());
             }
         }
     }
     found.sort();
+    Ok(found)
+}
+
+#[test]
+fn no_product_code_matches_our_own_messages() -> io::Result<()> {
+    let found = product_files_with(&comparison())?;
     assert_eq!(found, ALLOWED, "branch on a typed reason, such as `ErrorReason` or `TaskReason`");
     Ok(())
 }

@@ -32,7 +32,6 @@ impl Network {
         let host = Namespace::open(config.host())?;
         let links = Links::of(&host).await?;
         let present = links.list().await?;
-        forwarding::adopt_from_older_version(&host, &present).await?;
         for name in [node.uplink(), node.mesh_uplink()] {
             if let Some(link) = present.iter().find(|link| link.name == name) {
                 check_owner(config, &host, link)?;

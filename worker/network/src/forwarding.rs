@@ -6,15 +6,14 @@ use std::os::unix::fs::FileExt;
 
 use tracing::info;
 use worker_core::network::forwarding::{GLOBAL_IPV4, GLOBAL_IPV6, HostForwarding, OWN, Switch, Switches};
-use worker_core::network::{Exempt, Guard, NodeShort, Ruleset};
+use worker_core::network::{Exempt, Guard, Ruleset};
 
 use crate::error::NetworkError;
 use crate::link_error::LinkError;
-use crate::links::{Link, Links};
+use crate::links::Links;
 use crate::namespace::Namespace;
 use crate::network::{Network, NodeTables};
 use crate::sysctl::{self, Setting, SysctlError, kernel_has_ipv6};
-use crate::uplink::is_from_older_version;
 
 impl Network {
     /// Adapts the guard to the forwarding sysctls, and enables again what another program disabled.
@@ -106,24 +105,6 @@ async fn enable(host: &Namespace, state: &HostForwarding) -> Result<(), SysctlEr
 /// Describes the sysctls that are disabled and should not be.
 pub(crate) fn differences(state: &HostForwarding) -> Vec<String> {
     state.to_enable().iter().map(|key| format!("the host sysctl net/{key} is 0")).collect()
-}
-
-/// Marks the global switches as Shoal's where an older version enabled them. That version wrote 1, and recorded it only in
-/// its uplink's link group. Forwarding is not interrupted.
-pub(crate) async fn adopt_from_older_version(host: &Namespace, links: &[Link]) -> Result<(), SysctlError> {
-    for link in links {
-        let Some(guard) = Guard::of_link_group(link.group) else { continue };
-        if NodeShort::is_uplink(&link.name) && is_from_older_version(host, link).await {
-            let switches = [(GLOBAL_IPV4, guard.ipv4), (GLOBAL_IPV6, guard.ipv6)];
-            let own: Vec<Setting> = switches
-                .into_iter()
-                .filter(|(_, is_own)| *is_own)
-                .map(|(key, _)| Setting::new(key, OWN))
-                .collect();
-            sysctl::replace(host, "1", own).await?;
-        }
-    }
-    Ok(())
 }
 
 /// Disables what only Shoal had enabled, unless another daemon on this host still has an uplink.

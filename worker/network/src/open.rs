@@ -54,7 +54,6 @@ impl Network {
         ];
         sandbox::prepare(&sandbox, &sandbox_links, &subnets).await?;
 
-        forwarding::adopt_from_older_version(&host, &host_links.list().await?).await?;
         let switches = forwarding::read(&host).await?;
         let (guard, exempt) = (switches.guard(), forwarding::exempt(&switches, &host_links).await?);
         let place = UplinkPlace {

@@ -178,12 +178,6 @@ pub(crate) async fn setting_differences(
     sysctl::differences(host, host_settings(link, ipv6)).await
 }
 
-/// Returns whether an older version was the last to set up this uplink: it writes 1 where this one writes [`OWN`].
-pub(crate) async fn is_from_older_version(host: &Namespace, link: &Link) -> bool {
-    let key = format!("ipv4/conf/{}/route_localnet", link.name);
-    sysctl::read(host, &key).await.is_ok_and(|value| value == "1")
-}
-
 /// Returns the sysctls of the host's end.
 pub(crate) fn host_settings(link: &str, ipv6: bool) -> Vec<Setting> {
     let ipv6_conf = |key: &str, value| Setting::new(format!("ipv6/conf/{link}/{key}"), value);

@@ -50,10 +50,7 @@ pub(crate) use connection::{containers_of, networks_of, reopen_name_server};
 pub(crate) use node::Node;
 pub(crate) use task_runner::remove;
 
-use proto::{
-    error_chain::Chain,
-    model::{HookPhase, Task, TaskId},
-};
+use proto::model::{HookPhase, Task, TaskId};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use task_runner::{ContainerPhase, Order, TaskRunner};
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
@@ -80,16 +77,6 @@ impl Executor {
 
     /// Takes over all containers that ran before the daemon started.
     pub(crate) fn adopt(&mut self, containers: Vec<(Task, Running)>) {
-        // An older daemon wrote no marks. The thread is detached, because a network mount may hang.
-        let (volumes, tasks) =
-            (self.node.volumes.clone(), Vec::from_iter(containers.iter().map(|(task, _)| task.clone())));
-        std::thread::spawn(move || {
-            for task in tasks {
-                if let Err(error) = volumes.mark_directories(&task, true) {
-                    warn!(task = %task.id, error = %Chain(&error), "cannot mark a host directory");
-                }
-            }
-        });
         for (task, running) in containers {
             freeze::adopt(&self.node, &task);
             self.node.runs.begin(task.id, &running, running.is_paused());

@@ -2,9 +2,9 @@
 //!
 //! Each peer has a row of its own, so that a joining node costs one small write. The default data path has no rows.
 
-use super::{DATA_PATH_FORMAT, Ledger, LedgerError, damaged, encode};
+use super::{Ledger, LedgerError, damaged, encode};
 use proto::model::{DataPath, NodeId, TunnelConfig, TunnelPeer};
-use std::{collections::BTreeMap, sync::atomic::Ordering};
+use std::collections::BTreeMap;
 use storage::disk::{KeyRange, Op, Table};
 
 /// The table. A peer's key is its node ID.
@@ -47,7 +47,6 @@ impl Ledger {
         let mut ops = vec![Op::put(DATA_PATH, SETTINGS_KEY, encode(&DataPath { encryption, ..*wanted }))];
         ops.extend(removed.map(|node| Op::remove(DATA_PATH, node.to_string())));
         ops.extend(changed.map(|(node, peer)| Op::put(DATA_PATH, node.to_string(), encode(peer))));
-        self.format.fetch_max(DATA_PATH_FORMAT, Ordering::Relaxed);
         self.write(ops)
     }
 
@@ -60,12 +59,10 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{FORMAT, FORMAT_KEY, OwnTask};
     use proptest::{collection, prelude::*};
     use proto::testing;
     use std::sync::Arc;
-    use storage::disk::{Disk, MemDisk};
-    use worker_core::agent::LedgerChange;
+    use storage::disk::MemDisk;
 
     fn open(disk: &MemDisk) -> Ledger {
         Ledger::open(Arc::new(disk.clone())).unwrap()
@@ -81,18 +78,5 @@ mod tests {
                 prop_assert_eq!(&stored, &wanted);
             }
         }
-    }
-
-    #[test]
-    fn only_a_data_path_that_an_older_version_would_ignore_prevents_a_downgrade() {
-        let (disk, default) = (MemDisk::new(), DataPath::default());
-        let format = || disk.get(FORMAT, FORMAT_KEY).unwrap().unwrap();
-        open(&disk).put_data_path(&default, &default).unwrap();
-        assert_eq!(format(), 1u32.to_be_bytes());
-        open(&disk).put_data_path(&default, &DataPath { port: 7789, ..DataPath::default() }).unwrap();
-        let (ledger, task) = (open(&disk), testing::sample(testing::task()));
-        ledger.make_own(task.id, OwnTask::default());
-        ledger.apply(&[LedgerChange::Put(Box::new(task))]).unwrap();
-        assert_eq!(format(), DATA_PATH_FORMAT.to_be_bytes(), "a standalone container must not lower it");
     }
 }

@@ -279,6 +279,12 @@ fn ledgers_of_every_format_are_read_whole() {
         assert!(content.tasks.iter().map(|task| task.id).eq((1..=TASKS).map(TaskId::from_bits)));
         // The task generator may change, so the fields of tasks are checked against the stored rows only.
         assert_eq!(content, Content::sample(format, content.tasks.clone()), "format {format}");
-        assert_eq!(generic(&dump).lost_in(&generic(&content.write())), [""; 0], "format {format}");
+        let (mut dump, mut written) = (dump, content.write());
+        dump.remove("ledger.format");
+        assert_eq!(
+            written.remove("ledger.format").unwrap()["format"].as_bytes(),
+            LEDGER_FORMAT.to_be_bytes()
+        );
+        assert_eq!(generic(&dump).lost_in(&generic(&written)), [""; 0], "format {format}");
     }
 }

@@ -22,7 +22,6 @@ mod patient_disk;
 mod ports;
 #[cfg(test)]
 mod tests;
-mod upgrade_hold;
 
 pub use own::OwnTask;
 pub use ports::AnsweredPorts;
@@ -32,34 +31,18 @@ use proto::model::{Task, TaskId};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     collections::BTreeMap,
-    ops::ControlFlow,
     path::PathBuf,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicU32, Ordering},
-    },
+    sync::{Arc, Mutex},
 };
-use storage::disk::{Disk, DiskError, KeyRange, KeyValue, Op, Table};
+use storage::disk::{Disk, DiskError, KeyValue, Op, Table};
 use worker_core::{
     agent::LedgerChange,
     cdi::HeldDevice,
     network::{Attachment, HostPort},
 };
 
-/// The newest format of the ledger that this version reads.
-///
-/// Format 4 adds Linux bridges, long container names, and port numbers with several bindings. An older version could not start
-/// with them. A ledger is marked as format 4 by [`Ledger::require_latest_format`].
+/// The format that this version writes. Each older one is a subset of it.
 pub const LEDGER_FORMAT: u32 = 4;
-/// Format 3 adds the data path. An older version would ignore it, and send VXLAN in clear or to the wrong port. A ledger is marked
-/// as format 3 by the first write of a data path that is not the default.
-const DATA_PATH_FORMAT: u32 = 3;
-/// Format 2 adds the options of standalone containers. An older version would ignore them and start such a container with
-/// the wrong namespaces. A ledger is marked as format 2 by the first write of such a row or of a local network, so a node
-/// that runs only service tasks can still be downgraded.
-const STANDALONE_FORMAT: u32 = 2;
-/// The format of a new ledger.
-const INITIAL_FORMAT: u32 = 1;
 
 const FORMAT: Table = Table::new("ledger.format");
 const TASKS: Table = Table::new("ledger.tasks");
@@ -101,9 +84,6 @@ pub enum LedgerError {
         "the disk of this node's data directory is full: running containers continue, but none can start until space is freed"
     )]
     Behind,
-    /// The previous release could not read it.
-    #[error("{0} would prevent a rollback of the upgrade: run `shoal swarm upgrade --finalize` first")]
-    UpgradeHeld(&'static str),
     /// A newer program wrote it.
     #[error(
         "this node's task store has format {found}, but this version supports {LEDGER_FORMAT}; run the newer version again"
@@ -129,23 +109,6 @@ pub enum LedgerError {
     },
 }
 
-/// Copies a whole ledger to another disk.
-pub(crate) fn copy_ledger(from: &dyn Disk, to: &dyn Disk) -> Result<(), DiskError> {
-    let tables = [FORMAT, TASKS, HOLDINGS, own::OWN]
-        .into_iter()
-        .chain(networks::TABLES)
-        .chain([ports::PORTS, data_path::DATA_PATH]);
-    for table in tables {
-        let mut ops = Vec::new();
-        from.range(table, &KeyRange::all(), &mut |key, value| {
-            ops.push(Op::put(table, key, value));
-            ControlFlow::Continue(())
-        })?;
-        to.batch(ops)?;
-    }
-    Ok(())
-}
-
 /// The ledger of one node, on any disk.
 #[derive(Clone)]
 pub struct Ledger {
@@ -154,9 +117,6 @@ pub struct Ledger {
     coming: Arc<Mutex<BTreeMap<TaskId, OwnTask>>>,
     /// Held while the row of a standalone container is read and written back.
     updating: Arc<Mutex<()>>,
-    /// Its format, from [`DATA_PATH_FORMAT`] on. Every write then ends with that mark, so that [`mark_format`] cannot lower it.
-    format: Arc<AtomicU32>,
-    upgrade_hold: Option<Arc<PathBuf>>,
 }
 
 impl Ledger {
@@ -177,49 +137,15 @@ impl Ledger {
     }
 
     fn open_on(disk: PatientDisk) -> Result<Self, LedgerError> {
-        let ledger = Self {
-            disk: Arc::new(disk),
-            coming: Arc::default(),
-            updating: Arc::default(),
-            format: Arc::default(),
-            upgrade_hold: None,
-        };
-        match ledger.disk.get(FORMAT, FORMAT_KEY).map_err(LedgerError::Read)? {
-            None => ledger.write(vec![Op::put(FORMAT, FORMAT_KEY, INITIAL_FORMAT.to_be_bytes())])?,
-            Some(bytes) => {
-                let found = <[u8; 4]>::try_from(bytes.as_slice());
-                let found =
-                    found.map(u32::from_be_bytes).map_err(|error| damaged(FORMAT, FORMAT_KEY, error))?;
-                if found > LEDGER_FORMAT {
-                    return Err(LedgerError::Newer { found });
-                }
-                ledger.format.store(found, Ordering::Relaxed);
-            }
+        let ledger = Self { disk: Arc::new(disk), coming: Arc::default(), updating: Arc::default() };
+        let parse = |bytes: Vec<u8>| <[u8; 4]>::try_from(bytes.as_slice()).map(u32::from_be_bytes);
+        let found = ledger.disk.get(FORMAT, FORMAT_KEY).map_err(LedgerError::Read)?.map(parse).transpose();
+        match found.map_err(|error| damaged(FORMAT, FORMAT_KEY, error))? {
+            Some(LEDGER_FORMAT) => {}
+            Some(found) if found > LEDGER_FORMAT => return Err(LedgerError::Newer { found }),
+            _ => ledger.write(vec![Op::put(FORMAT, FORMAT_KEY, LEDGER_FORMAT.to_be_bytes())])?,
         }
         Ok(ledger)
-    }
-
-    /// Sets the file that names a release for which the ledger must stay readable.
-    pub fn with_upgrade_hold(self, file: Option<PathBuf>) -> Self {
-        Self { upgrade_hold: file.map(Arc::new), ..self }
-    }
-
-    /// Whether [`Ledger::require_latest_format`] would fail.
-    pub fn is_upgrade_held(&self) -> bool {
-        self.format.load(Ordering::Relaxed) < LEDGER_FORMAT
-            && self
-                .upgrade_hold
-                .as_ref()
-                .is_some_and(|file| upgrade_hold::allowed_format(file) < LEDGER_FORMAT)
-    }
-
-    /// Marks the ledger as [`LEDGER_FORMAT`] with the next write, before `feature` is used.
-    pub fn require_latest_format(&self, feature: &'static str) -> Result<(), LedgerError> {
-        if self.is_upgrade_held() {
-            return Err(LedgerError::UpgradeHeld(feature));
-        }
-        self.format.store(LEDGER_FORMAT, Ordering::Relaxed);
-        Ok(())
     }
 
     /// Every task, with the status that was last recorded.
@@ -293,10 +219,7 @@ impl Ledger {
         Ok(())
     }
 
-    fn write(&self, mut ops: Vec<Op>) -> Result<(), LedgerError> {
-        if let format @ DATA_PATH_FORMAT.. = self.format.load(Ordering::Relaxed) {
-            ops.push(Op::put(FORMAT, FORMAT_KEY, format.to_be_bytes()));
-        }
+    fn write(&self, ops: Vec<Op>) -> Result<(), LedgerError> {
         self.disk.batch(ops).map_err(LedgerError::Write)
     }
 
@@ -308,11 +231,6 @@ impl Ledger {
     fn raw(&self, table: Table) -> Result<Vec<KeyValue>, LedgerError> {
         Ok(self.disk.rows(table).map_err(LedgerError::Read)?.into_iter().collect())
     }
-}
-
-/// Marks the ledger as [`STANDALONE_FORMAT`].
-fn mark_format() -> Op {
-    Op::put(FORMAT, FORMAT_KEY, STANDALONE_FORMAT.to_be_bytes())
 }
 
 fn key(task: TaskId) -> Vec<u8> {

@@ -1,6 +1,6 @@
 //! The local networks, and the last tables of the cluster networks for a daemon that starts without a manager.
 
-use super::{Ledger, LedgerError, damaged, encode, mark_format};
+use super::{Ledger, LedgerError, damaged, encode};
 use proto::model::{NetworkId, NetworkInfo, NetworkPeer, NetworkService, NetworkTable};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -14,8 +14,6 @@ const NETWORKS: Table = Table::new("ledger.networks");
 const PEERS: Table = Table::new("ledger.network-peers");
 const SERVICES: Table = Table::new("ledger.network-services");
 const LOCAL: Table = Table::new("ledger.local-networks");
-/// All tables of this module.
-pub(super) const TABLES: [Table; 4] = [NETWORKS, PEERS, SERVICES, LOCAL];
 /// The row that says that the managers have told all there is. No network's id is like that.
 const TOLD_KEY: &[u8] = b"told";
 
@@ -69,13 +67,7 @@ impl Ledger {
 
     /// Stores a local network durably.
     pub fn put_local_network(&self, network: &LocalNetwork) -> Result<(), LedgerError> {
-        if network.bridge_name.is_some() {
-            self.require_latest_format("a Linux bridge")?;
-        }
-        if network.spec.name.is_long() {
-            self.require_latest_format("a network name of more than 63 characters")?;
-        }
-        self.write(vec![Op::put(LOCAL, network.id.to_string(), encode(network)), mark_format()])
+        self.write(vec![Op::put(LOCAL, network.id.to_string(), encode(network))])
     }
 
     /// Deletes a local network durably.
@@ -125,7 +117,6 @@ struct Unknown(NetworkId);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{FORMAT, FORMAT_KEY, STANDALONE_FORMAT};
     use proto::model::{Id, Ipv4Pool, NetworkUpdate, NodeLease};
     use std::sync::Arc;
     use storage::disk::{Disk, MemDisk};
@@ -224,7 +215,6 @@ mod tests {
         );
         let network: LocalNetwork = serde_json::from_str(&row).unwrap();
         open(&disk).put_local_network(&network).unwrap();
-        assert_eq!(disk.get(FORMAT, FORMAT_KEY).unwrap().unwrap(), STANDALONE_FORMAT.to_be_bytes());
         open(&disk).forget_networks().unwrap();
         assert_eq!(open(&disk).local_networks().unwrap(), [network]);
         open(&disk).remove_local_network(id).unwrap();

@@ -1,6 +1,6 @@
 //! The rows of standalone containers.
 
-use super::{Ledger, LedgerError, decode, encode, key, mark_format};
+use super::{Ledger, LedgerError, decode, encode, key};
 use proto::model::{PublishedPort, Task, TaskId, TaskState, standalone::ContainerOptions};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -99,13 +99,12 @@ impl Ledger {
 }
 
 fn put(id: TaskId, own: &OwnTask) -> Vec<Op> {
-    vec![Op::put(OWN, key(id), encode(own)), mark_format()]
+    vec![Op::put(OWN, key(id), encode(own))]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{FORMAT, FORMAT_KEY, STANDALONE_FORMAT};
     use proto::testing;
     use std::sync::Arc;
     use storage::disk::{Disk, MemDisk};
@@ -120,10 +119,7 @@ mod tests {
         let (id, ledger) = (task.id, open());
         ledger.make_own(id, own.clone());
         assert_eq!(ledger.own().unwrap(), BTreeMap::new());
-        let format = || disk.get(FORMAT, FORMAT_KEY).unwrap().unwrap();
-        assert_eq!(format(), 1u32.to_be_bytes());
         ledger.apply(&[LedgerChange::Put(Box::new(task))]).unwrap();
-        assert_eq!(format(), STANDALONE_FORMAT.to_be_bytes());
         assert_eq!(open().own().unwrap(), BTreeMap::from([(id, own)]));
         ledger.update_own(id, |own| own.lifecycle.restart_count = 3).unwrap();
         assert_eq!(open().own_task(id).unwrap().unwrap().lifecycle.restart_count, 3);

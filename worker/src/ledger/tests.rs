@@ -3,7 +3,6 @@
 use super::*;
 use proptest::prelude::*;
 use storage::disk::MemDisk;
-use worker_core::tables::Tables;
 
 fn open(disk: &MemDisk) -> Ledger {
     Ledger::open(Arc::new(disk.clone())).unwrap()
@@ -70,18 +69,6 @@ fn only_what_a_restarted_daemon_comes_to_by_itself_waits_for_the_next_write() {
 }
 
 #[test]
-fn a_copy_has_all_that_the_ledger_had() {
-    let (disk, copy) = (MemDisk::new(), MemDisk::new());
-    let id = TaskId::from_bits(7);
-    let ledger = open(&disk);
-    ledger.hold(id, &holding());
-    ledger.keep_networks([], &Tables::default()).unwrap();
-    copy_ledger(&disk, &copy).unwrap();
-    assert_eq!(open(&copy).holdings().unwrap().len(), 1);
-    assert_eq!(open(&copy).networks().unwrap(), Some(Tables::default()));
-}
-
-#[test]
 fn a_ledger_of_a_newer_version_is_refused() {
     let disk = MemDisk::new();
     disk.batch(vec![Op::put(FORMAT, FORMAT_KEY, 5u32.to_be_bytes())]).unwrap();
@@ -95,35 +82,4 @@ fn a_damaged_row_is_named() {
     disk.batch(vec![Op::put(TASKS, key(id), b"{".to_vec())]).unwrap();
     let error = open(&disk).tasks().unwrap_err().to_string();
     assert!(error.contains(&id.to_string()) && error.contains("move `ledger.sealed`"), "{error}");
-}
-
-#[test]
-fn the_latest_format_waits_until_an_upgrade_is_finalized() {
-    let (disk, hold) = (storage::disk::MemDisk::new(), tempfile::NamedTempFile::new().unwrap());
-    let ledger =
-        Ledger::open(Arc::new(disk.clone())).unwrap().with_upgrade_hold(Some(hold.path().to_owned()));
-    let format = || ledger.apply(&[]).map(|()| disk.get(FORMAT, FORMAT_KEY).unwrap().unwrap()).unwrap();
-    assert!(matches!(ledger.require_latest_format("this"), Err(LedgerError::UpgradeHeld(_))));
-    assert_eq!(format(), INITIAL_FORMAT.to_be_bytes());
-    drop(hold);
-    ledger.require_latest_format("this").unwrap();
-    assert_eq!(format(), LEDGER_FORMAT.to_be_bytes());
-}
-
-#[test]
-fn an_upgrade_holds_back_only_a_format_that_its_previous_release_cannot_read() {
-    let hold = tempfile::NamedTempFile::new().unwrap();
-    let disk = Arc::new(storage::disk::MemDisk::new());
-    let ledger = Ledger::open(disk).unwrap().with_upgrade_hold(Some(hold.path().to_owned()));
-    for (contents, is_held) in [
-        ("13\nshoal 0.3.0\n", false),
-        ("13\nshoal 0.10.1 (0123abcd)\n", false),
-        // Release 0.2 reports this version.
-        ("13\nshoal 0.1.0\n", true),
-        ("13\nshoal 0\n", true),
-        ("13\n", true),
-    ] {
-        std::fs::write(hold.path(), contents).unwrap();
-        assert_eq!(ledger.is_upgrade_held(), is_held, "{contents:?}");
-    }
 }

@@ -1,7 +1,10 @@
 //! Node description that this node reports to the managers.
 
 use nix::unistd::gethostname;
-use proto::model::{DiskCondition, GenericResources, NodeDescription, cluster::FEATURE_LEVEL};
+use proto::{
+    feature_level::FEATURE_LEVEL,
+    model::{DiskCondition, GenericResources, NodeDescription},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     env, fs,

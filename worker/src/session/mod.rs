@@ -32,10 +32,11 @@ use exchange::Exchange;
 use network_checks::NetworkChecks;
 use proto::{
     error_chain::Chain,
+    feature_level::OutdatedPeer,
     model::{DiskCondition, GenericResources, NodeDescription},
     wire::{
-        AgentMessage, ManagerMessage, Register, agent_message, dispatcher_client::DispatcherClient,
-        manager_message,
+        AgentMessage, ManagerMessage, Register, Registered, ReportReplicasRequest, agent_message,
+        dispatcher_client::DispatcherClient, manager_message, replica_reports_client::ReplicaReportsClient,
     },
 };
 use std::{
@@ -280,8 +281,15 @@ impl Sessions {
         let call = client.session(ReceiverStream::new(to_send));
         let mut inbound =
             answered("accept the session", call).await?.map_err(SessionError::Refused)?.into_inner();
-        let (heartbeat_period, generation) =
+        let Registered { heartbeat_period_ms, generation, feature_level } =
             answered("accept the registration", registered(&mut inbound)).await??;
+        if feature_level == 0 {
+            answered("report its version", check_leader(channel.clone()))
+                .await?
+                .map_err(SessionError::Refused)?;
+        }
+        // A period of zero would leave no time for anything else.
+        let heartbeat_period = Duration::from_millis(heartbeat_period_ms.max(1));
         let hold = self.connector.on_generation(generation).map_err(SessionError::Overtaken)?;
         self.uplink.set(Some(channel.clone()));
         let line = Line { outbound: outbound.clone(), end: CancellationToken::new() };
@@ -291,13 +299,21 @@ impl Sessions {
 }
 
 /// The first message of a manager: how often it wants to hear of us, and how often its cluster was founded anew.
-async fn registered(inbound: &mut Streaming<ManagerMessage>) -> Result<(Duration, u64), SessionError> {
+async fn registered(inbound: &mut Streaming<ManagerMessage>) -> Result<Registered, SessionError> {
     match inbound.message().await.map_err(SessionError::Refused)?.and_then(|message| message.kind) {
-        // A period of zero would leave no time for anything else.
-        Some(manager_message::Kind::Registered(told)) => {
-            Ok((Duration::from_millis(told.heartbeat_period_ms.max(1)), told.generation))
-        }
+        Some(manager_message::Kind::Registered(registered)) => Ok(registered),
         _ => Err(SessionError::NotRegistered),
+    }
+}
+
+/// Rejects a leader before 0.4, which sends no feature level either. Only 0.4 has this RPC, and it stores no malformed report.
+async fn check_leader(channel: Channel) -> Result<(), Status> {
+    let malformed = ReportReplicasRequest { report_json: "?".to_owned(), ..Default::default() };
+    match ReplicaReportsClient::new(channel).report_replicas(malformed).await {
+        Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
+            Err(OutdatedPeer("the leader").into())
+        }
+        _ => Ok(()),
     }
 }
 

@@ -116,9 +116,6 @@ impl StandaloneContainers {
 
     /// Fails if a container has this name, or the task store cannot take it.
     pub(super) fn check_name(&self, name: &Name) -> Result<(), StandaloneError> {
-        if name.is_long() {
-            self.0.node.ledger.require_latest_format("a container name of more than 63 characters")?;
-        }
         let holder = self
             .0
             .board

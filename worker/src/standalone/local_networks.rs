@@ -46,15 +46,8 @@ impl StandaloneContainers {
             let known = node.networks.snapshot();
             cluster.extend(known.tables().iter().map(|(_, table)| IpNet::V4(table.info.ipv4.subnet)));
             let interfaces = getifaddrs().into_iter().flatten().map(|entry| entry.interface_name).collect();
-            let is_upgrade_held = node.ledger.is_upgrade_held();
-            let surroundings = Surroundings {
-                bridge,
-                routes: around().collect(),
-                cluster,
-                pools,
-                interfaces,
-                is_upgrade_held,
-            };
+            let surroundings =
+                Surroundings { bridge, routes: around().collect(), cluster, pools, interfaces };
             let network = local::create(request, identity, &known.local, &surroundings)?;
             node.ledger.put_local_network(&network)?;
             node.networks.change_local(|networks| networks.insert(network.clone()));

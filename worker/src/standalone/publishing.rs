@@ -8,7 +8,7 @@ use crate::{
 };
 use proto::{
     error_chain::Chain,
-    model::{HostIp, PortProtocol, PublishedPort, Task},
+    model::{PortProtocol, PublishedPort, Task},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -67,7 +67,7 @@ pub(super) async fn publish(
             }
         }
     }
-    if ports.iter().all(|port| port.published.is_some() && port.host_ip.is_none()) {
+    if ports.iter().all(|port| port.published.is_some()) {
         return Ok(ports);
     }
     let listeners = Listeners::of(node.network.host()).await.map_err(unknown)?;
@@ -75,17 +75,6 @@ pub(super) async fn publish(
     let tasks = blocking(move || ledger.tasks()).await?;
     let holds_ports = |task: &&Task| !task.status.state.is_terminal() && (!is_own(task) || is_active(task));
     let others: Vec<_> = tasks.iter().filter(holds_ports).flat_map(|task| host_ports(&task.spec)).collect();
-    let fixed = || ports.iter().filter_map(|port| Some((PortKey::of(port)?, port.host_ip)));
-    let is_shared = |other: &HostPort| {
-        keys.contains(&other.key())
-            && fixed().any(|(key, host_ip)| key == other.key() && !HostIp::overlap(host_ip, other.host_ip))
-    };
-    if fixed().count() > keys.len() || others.iter().any(is_shared) {
-        node.ledger.require_latest_format("publishing one port number on several host addresses")?;
-    }
-    if ports.iter().any(|port| port.host_ip == Some(HostIp::IPV6_LOOPBACK)) {
-        node.ledger.require_latest_format("publishing a port on ::1")?;
-    }
     taken.extend(others.iter().map(HostPort::key));
     let is_free = |protocol, port| {
         let key = key(protocol, port);

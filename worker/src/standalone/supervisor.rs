@@ -1,7 +1,7 @@
 //! Acts on the exits of standalone containers: removes those with `--rm`, and applies restart policies.
 
 use super::{StandaloneContainers, StandaloneError};
-use crate::{blocking::blocking, ledger::OwnTask};
+use crate::ledger::OwnTask;
 use proto::{
     error_chain::Chain,
     model::{DesiredState, Task, TaskId},
@@ -21,7 +21,6 @@ impl StandaloneContainers {
     pub(crate) async fn supervise(&self, mut is_daemon_start: bool) {
         let mut changes = self.0.board.changes();
         let (mut handled, mut jobs) = (BTreeSet::new(), JoinSet::new());
-        jobs.spawn(self.clone().migrate_volumes());
         loop {
             changes.mark_unchanged();
             while jobs.try_join_next().is_some() {}
@@ -36,19 +35,6 @@ impl StandaloneContainers {
             // Fails only when the sender is gone, which `self` holds.
             let _ = changes.changed().await;
         }
-    }
-
-    /// Gives the anonymous volumes of containers from an older version their names.
-    async fn migrate_volumes(self) {
-        let ids: Vec<TaskId> = self.0.board.with_own(|tasks| tasks.iter().map(|task| task.id).collect());
-        blocking(move || {
-            for id in ids {
-                if let Err(error) = self.0.node.volumes.keep_of_task(id) {
-                    warn!(task = %id, error = %Chain(&error), "cannot migrate container's anonymous volumes");
-                }
-            }
-        })
-        .await;
     }
 
     async fn handle_exit(self, exit: Exit, is_daemon_start: bool) {

@@ -101,10 +101,6 @@ async fn answered<T>(answer: impl Future<Output = Result<Response<T>, Status>>) 
             Code::FailedPrecondition | Code::InvalidArgument => {
                 AskError::Refused(status.message().to_owned())
             }
-            Code::Unimplemented => AskError::Refused(
-                "the managers run an older version that does not support this request: upgrade them first"
-                    .to_owned(),
-            ),
             _ => AskError::Unanswered(status.message().to_owned()),
         }),
     }

@@ -11,6 +11,7 @@ use crate::{
     executor::{Node, apparmor, networks_of, remove, reopen_name_server, task_files::TaskFiles},
     ledger::{Ledger, LedgerError},
     load::{self, Monitor},
+    migrate,
     network::{local_subnets::move_bridge, networks::Networks},
     recover::{Recovered, recover, with_mounts},
     task_store::{self, StoreCloser},
@@ -49,7 +50,6 @@ pub(super) async fn take_over(
     let node_id: NodeId = config.network.node_id.parse()?;
     let Stored { ledger, closer, data_path, runtime, recovered } = open_stored(&config, &facilities).await?;
     load_apparmor().await;
-    let ledger = ledger.with_upgrade_hold(config.upgrade_hold.clone());
     configure_bridges(&mut config, ledger.clone(), &recovered).await?;
     let Recovered { tasks, own: standalone, found, running, adopted, networks, strays } = recovered;
     let network = open_network(&config, &data_path, adopted).await?;
@@ -66,6 +66,9 @@ pub(super) async fn take_over(
     prune_secret_files(node.clone(), &running).await;
     prune_plugin_mounts(node.clone(), with_mounts(&tasks, &found)).await;
     recover_volumes(&node).await;
+    let running_tasks =
+        tasks.iter().filter(|task| running.iter().any(|(id, _)| *id == task.id)).cloned().collect();
+    migrate::run(&node.volumes, standalone.keys().copied().collect(), running_tasks).await?;
     reopen_dns_servers(&node, &tasks, &running).await;
 
     let task_of = |id: TaskId| tasks.iter().find(|task| task.id == id).cloned();

@@ -294,7 +294,11 @@ async fn listen(heard: Arc<Mutex<Heard>>, mut inbound: Streaming<AgentMessage>, 
             Some(Kind::Register(register)) => {
                 let description = register.description.unwrap();
                 assert_eq!(description.os, "linux");
-                let registered = Registered { heartbeat_period_ms: 50, generation: 0 };
+                let registered = Registered {
+                    heartbeat_period_ms: 50,
+                    generation: 0,
+                    feature_level: proto::feature_level::FEATURE_LEVEL,
+                };
                 outbound.send(answer(manager_message::Kind::Registered(registered))).await.unwrap();
                 let peer = ManagerPeer { node_id: "1".repeat(25), addr: "192.0.2.1:2377".into() };
                 let role = proto::wire::Role::from(Role::Worker).into();

@@ -91,7 +91,6 @@ impl Node {
             dns: Default::default(),
             container_defaults: Default::default(),
             bridge_subnet: None,
-            upgrade_hold: None,
             sockets: Default::default(),
             is_daemon_start: true,
             network,

@@ -1,6 +1,4 @@
 //! The keys for the domain name and cgroup settings of a service.
-//!
-//! An invalid value is a warning, not an error, because version 0.2 deploys files with any value for these keys.
 
 use crate::{KeyPath, fields::Fields, node::Node, place::At};
 use proto::duration::parse_go_nanos;
@@ -63,7 +61,7 @@ pub(super) fn device_weights(blkio: &Fields) -> Vec<At<KernelOption>> {
     node.as_list().unwrap_or(std::slice::from_ref(node)).iter().enumerate().filter_map(read).collect()
 }
 
-/// Adds the location to an option, or warns that the value is invalid.
+/// Adds the location to an option, or reports that the value is invalid.
 fn located(
     option: Option<KernelOption>,
     node: &Node,
@@ -72,7 +70,7 @@ fn located(
     fields: &Fields,
 ) -> Option<At<KernelOption>> {
     if option.is_none() {
-        fields.report.warn(&node.place, &path, format!("ignored: expected {expected}"));
+        fields.report.error(&node.place, &path, format!("expected {expected}"));
     }
     Some(At { value: option?, place: node.place.clone(), path })
 }

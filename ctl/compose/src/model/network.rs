@@ -118,11 +118,9 @@ pub(super) fn attachments(service: &Fields) -> Vec<Attachment> {
             let aliases = fields.texts("aliases");
             let ipv4_address = fields.nonempty_text("ipv4_address").and_then(|text| {
                 let Ok(address) = text.parse::<Ipv4Addr>() else {
-                    let message = format!(
-                        "ignored: invalid IPv4 address `{}`; expected one such as 10.0.9.5",
-                        text.value
-                    );
-                    service.report.warn(&text.place, &text.path, message);
+                    let message =
+                        format!("invalid IPv4 address `{}`: expected one such as 10.0.9.5", text.value);
+                    service.report.error(&text.place, &text.path, message);
                     return None;
                 };
                 Some(text.with(address))

@@ -17,6 +17,7 @@ use manager::{
 };
 use proto::{
     error_chain::full_chain,
+    feature_level::FEATURE_LEVEL,
     wire::{
         self, CheckLoginRequest, CheckLoginResponse, ConnectContainerRequest, ConnectContainerResponse,
         ContainerInput, CreateContainerRequest, CreateContainerResponse, CreateVolumeRequest,
@@ -148,7 +149,16 @@ impl node_local_server::NodeLocal for LocalService {
 
     type SaveImagesStream = ReceiverStream<Result<SaveImagesResponse, Status>>;
 
-    async fn info(&self, _: Request<InfoRequest>) -> Result<Response<InfoResponse>, Status> {
+    async fn info(&self, request: Request<InfoRequest>) -> Result<Response<InfoResponse>, Status> {
+        if request.get_ref().version_only {
+            let description =
+                Some(wire::NodeDescription { feature_level: FEATURE_LEVEL, ..Default::default() });
+            return Ok(Response::new(InfoResponse {
+                version: self.node.config.version.clone(),
+                description,
+                ..Default::default()
+            }));
+        }
         let images = images::list(&self.store).await?.images.len();
         let config = &self.node.config;
         let (folders, by_people) = (config.cdi_spec_dirs.clone(), config.generic_resources.clone());

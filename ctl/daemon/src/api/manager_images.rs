@@ -14,7 +14,7 @@ use manager_core::{
     state::records::{catalog::is_internal, project_archives},
 };
 use proto::{
-    model::{Name, User, UserRole, cluster::VOLUMES_LEVEL},
+    model::{Name, User, UserRole},
     wire::{self, manager_images_server},
 };
 use tokio::runtime::Handle;
@@ -69,13 +69,6 @@ impl manager_images_server::ManagerImages for ManagerImagesService {
     ) -> Result<Response<wire::SendProjectFilesResponse>, Status> {
         let (caller, mut chunks) = (caller_of(&request)?, request.into_inner());
         let user = self.authorize(caller, "/shoal.v1.ManagerImages/SendProjectFiles").await?;
-        let level =
-            self.0.snapshot().and_then(|it| Some(it.manager?.store().snapshot().cluster()?.feature_level));
-        if level < Some(VOLUMES_LEVEL) {
-            return Err(Status::failed_precondition(
-                "the cluster cannot store project files yet: upgrade all managers first",
-            ));
-        }
         let first = chunks.message().await?.unwrap_or_default();
         first.stack.parse::<Name>().map_err(|error| Status::invalid_argument(error.to_string()))?;
         let repository = project_archives::repository(&first.stack);
@@ -131,7 +124,7 @@ impl manager_images_server::ManagerImages for ManagerImagesService {
             }
             None => {
                 return Err(Status::not_found(
-                    "through a context, registries are queried only for an operator with Shoal 0.3 or later: add a digest, or use --host ssh://MANAGER",
+                    "through a context, registries are queried only for an operator : add a digest, or use --host ssh://MANAGER",
                 ));
             }
         };

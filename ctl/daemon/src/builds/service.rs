@@ -13,7 +13,6 @@ use builder::{Client, Job};
 use docker_api::RemoteClient;
 use futures::{StreamExt, stream, stream::BoxStream};
 use manager::caller::caller_of;
-use manager_core::images::access;
 use proto::wire::{self, build_request, build_response, builds_server};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::mpsc, time::timeout};
@@ -189,14 +188,10 @@ impl Build {
         if options.on_cluster {
             requester.use_cluster(&node).await?;
         }
-        if let Some(repository) = names.cluster_repository() {
-            let cannot =
-                |reason| Status::failed_precondition(format!("cannot push to {repository}: {reason}"));
-            let manager = requester.manager.as_ref();
-            let manager = manager.ok_or_else(|| cannot("this node is not a manager; build on a manager"))?;
-            if !access::is_enabled(&manager.store().snapshot()) {
-                return Err(cannot("the cluster cannot store images yet; upgrade all managers first"));
-            }
+        if let Some(repository) = names.cluster_repository().filter(|_| requester.manager.is_none()) {
+            return Err(Status::failed_precondition(format!(
+                "cannot push to {repository}: this node is not a manager; build on a manager"
+            )));
         }
         requester.check_entitlements(&node, &mut options).await?;
         let remote = requester.builder_for(&options.stack, &options.platform)?;

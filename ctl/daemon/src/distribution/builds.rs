@@ -7,7 +7,7 @@ use proto::{
     wire::{AuthorizePeerRequest, LocateNodeRequest, ReadPermissionsRequest, RecordBuildRequest},
 };
 use std::{collections::BTreeSet, time::Duration};
-use tonic::{Code, Status, transport::Channel};
+use tonic::{Status, transport::Channel};
 
 /// Scales the keepalive timeout of a connection to a builder, whose CPUs may be saturated.
 const BUILDER_KEEPALIVE: Duration = Duration::from_secs(10);
@@ -16,14 +16,13 @@ impl Distribution {
     /// Records a build or a prune in the audit log.
     pub(crate) async fn record_build(&self, request: RecordBuildRequest) -> Result<(), Status> {
         let mut leader = self.leader()?;
-        ask(leader.record_build(request)).await.map(drop).map_err(explain_old_leader)
+        ask(leader.record_build(request)).await.map(drop)
     }
 
     /// Returns the permissions that the cluster allows.
     pub(crate) async fn allowed_permissions(&self) -> Result<BTreeSet<Permission>, Status> {
         let mut leader = self.leader()?;
-        let response =
-            ask(leader.read_permissions(ReadPermissionsRequest {})).await.map_err(explain_old_leader)?;
+        let response = ask(leader.read_permissions(ReadPermissionsRequest {})).await?;
         // A newer leader may know more permissions.
         Ok(response.allowed.iter().filter_map(|name| name.parse().ok()).collect())
     }
@@ -42,14 +41,5 @@ impl Distribution {
         let addr = ask(leader.locate_node(LocateNodeRequest { node_id: node.to_string() })).await?.addr;
         pki::patient_channel(&addr, Peer::Node(node), &self.link()?.credentials, BUILDER_KEEPALIVE)
             .map_err(|error| Status::unavailable(error.to_string()))
-    }
-}
-
-fn explain_old_leader(status: Status) -> Status {
-    match status.code() {
-        Code::Unimplemented => Status::failed_precondition(
-            "the leader's version does not support builds: upgrade all managers first",
-        ),
-        _ => status,
     }
 }

@@ -154,11 +154,7 @@ impl Distribution {
     async fn find_image(&self, reference: &Reference) -> Result<FindImageResponse, Status> {
         let request = FindImageRequest { reference: reference.to_string(), ..Default::default() };
         let mut leader = self.leader()?;
-        match ask(leader.find_image(request)).await {
-            // Managers of an older version have no catalog.
-            Err(status) if status.code() == Code::Unimplemented => Ok(FindImageResponse::default()),
-            found => found,
-        }
+        ask(leader.find_image(request)).await
     }
 
     fn state(&self) -> MutexGuard<'_, Volatile> {

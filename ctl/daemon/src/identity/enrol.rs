@@ -3,7 +3,8 @@
 
 use pki::{Credentials, JoinToken, Material, material::MaterialError, request, token::TokenError, transport};
 use proto::{
-    model::{ClusterId, NodeId, Role, cluster::FEATURE_LEVEL},
+    feature_level::FEATURE_LEVEL,
+    model::{ClusterId, NodeId, Role},
     wire::{self, GetRootRequest, JoinRequest, RenewRequest, ca_client::CaClient},
 };
 use std::{net::IpAddr, time::Duration};

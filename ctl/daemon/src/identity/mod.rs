@@ -146,9 +146,6 @@ impl IdentityStore {
         let key_pem =
             sealed_pem::open(&self.vault, key)?.ok_or_else(|| IdentityError::Key { path: path() })?;
         let material = Material { cert_pem: cert.to_owned(), key_pem, root_pem: self.read(ROOT)? };
-        if sealed_pem::is_clear(key) {
-            self.save_material(&material)?;
-        }
         Ok(Some((membership, material)))
     }
 

@@ -13,24 +13,16 @@ const LINE: usize = 32;
 /// Encrypts a private key.
 pub(crate) fn seal(vault: &Vault, key_pem: &str) -> Result<String, VaultError> {
     let sealed = vault.seal(PURPOSE, key_pem.as_bytes())?;
-    let line = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>() + "\n";
+    let line = |bytes: &[u8]| hex::encode(bytes) + "\n";
     Ok([BEGIN.to_owned(), sealed.chunks(LINE).map(line).collect(), END.to_owned()].concat())
 }
 
-/// Decrypts a private key; `None` if it is damaged. One in clear, as earlier programs kept it, is what it is.
+/// Decrypts a private key; `None` if it is damaged.
 pub(crate) fn open(vault: &Vault, text: &str) -> Result<Option<String>, VaultError> {
-    let Some(body) = text.strip_prefix(BEGIN) else { return Ok(Some(text.to_owned())) };
-    let digits: Vec<u32> =
-        body.trim_end_matches(END).chars().filter_map(|digit| digit.to_digit(16)).collect();
-    let sealed: Vec<u8> =
-        digits.chunks_exact(2).filter_map(|pair| u8::try_from(pair[0] * 16 + pair[1]).ok()).collect();
+    let Some(body) = text.strip_prefix(BEGIN) else { return Ok(None) };
+    let Ok(sealed) = hex::decode(body.trim_end_matches(END).replace('\n', "")) else { return Ok(None) };
     let opened = vault.unseal(PURPOSE, &sealed)?;
     Ok(opened.and_then(|opened| String::from_utf8(opened.to_vec()).ok()))
-}
-
-/// Whether a text has a private key in clear.
-pub(crate) fn is_clear(text: &str) -> bool {
-    !text.starts_with(BEGIN)
 }
 
 #[cfg(test)]
@@ -42,9 +34,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let vault = Vault::new(dir.path().join("data.key"));
         let sealed = seal(&vault, "hidden").unwrap();
-        assert!(!sealed.contains("hidden") && !is_clear(&sealed));
+        assert!(!sealed.contains("hidden"));
         assert_eq!(open(&vault, &sealed).unwrap().as_deref(), Some("hidden"));
-        assert_eq!(open(&vault, "in clear").unwrap().as_deref(), Some("in clear"));
+        assert_eq!(open(&vault, "in clear").unwrap().as_deref(), None);
         let first = if sealed[BEGIN.len()..].starts_with('0') { "1" } else { "0" };
         let changed = [BEGIN, first, &sealed[BEGIN.len() + 1..]].concat();
         assert_eq!(open(&vault, &changed).unwrap(), None);

@@ -3,21 +3,20 @@
 //! `swarm upgrade` writes the file before it installs a version, and removes it with `--finalize`. Its first line is the level.
 
 use super::IdentityStore;
-use proto::model::cluster::FEATURE_LEVEL;
+use proto::feature_level::{FEATURE_LEVEL, PREVIOUS_LEVEL};
 use std::{fs, io};
 use tracing::{info, warn};
 
 /// The file's name in the identity directory.
-pub(crate) const FILE: &str = "upgrade-hold";
+const FILE: &str = "upgrade-hold";
 
 /// The level that a node advertises while the file exists.
 #[derive(Debug)]
 pub(crate) struct UpgradeHold(Option<u32>);
 
 impl UpgradeHold {
-    /// Reads the file. One that is unreadable holds the level of the first release, because raising a level is irreversible.
+    /// Reads the file. One that is unreadable holds the level of the previous release, because raising a level is irreversible.
     pub(crate) fn read(store: &IdentityStore) -> Self {
-        const FIRST_RELEASED_LEVEL: u32 = 7;
         let path = store.dir.join(FILE);
         let level = match fs::read_to_string(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Self(None),
@@ -29,7 +28,7 @@ impl UpgradeHold {
                 warn!(path = %path.display(), "cannot read the held feature level; remove the file to finalize")
             }
         }
-        Self(Some(level.unwrap_or(FIRST_RELEASED_LEVEL).min(FEATURE_LEVEL)))
+        Self(Some(level.unwrap_or(PREVIOUS_LEVEL).clamp(PREVIOUS_LEVEL, FEATURE_LEVEL)))
     }
 
     /// Returns the level to advertise now.

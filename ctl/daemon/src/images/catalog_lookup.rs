@@ -3,7 +3,6 @@
 use super::{lookup::for_scheduler, of_store, resolve::pinned_response};
 use crate::{distribution::blocking, node::Node};
 use manager_core::{
-    images::access,
     queries::placement::runs_platform,
     state::{
         State,
@@ -12,7 +11,7 @@ use manager_core::{
 };
 use proto::{
     content_digest::ContentDigest,
-    model::{Platform, cluster::RELEASES_LEVEL},
+    model::Platform,
     wire::{ResolveImageRequest, ResolveImageResponse},
 };
 use tonic::Status;
@@ -21,10 +20,10 @@ use worker_images::{Digest, ImageStore, Reference, RemoteImage, declared_platfor
 /// The maximum size of a manifest or config that is read for its platforms or ports, in bytes.
 const DOCUMENT_BYTES_MAX: u64 = 4 << 20;
 
-/// Returns the cluster's state if this node is a manager and the cluster has a catalog. Without a leader it may be stale.
+/// Returns the cluster's state if this node is a manager . Without a leader it may be stale.
 pub(crate) async fn catalog_state(node: &Node) -> Option<State> {
     let manager = node.snapshot()?.manager?;
-    let state = Some(manager.store().snapshot()).filter(access::is_enabled)?;
+    let state = manager.store().snapshot();
     if manager.leadership().leads() {
         return Some(state);
     }
@@ -65,7 +64,7 @@ pub(crate) async fn resolve(
         let pinned = local
             .or(published)
             .map(|digest| reference.pinned(digest).familiar())
-            .filter(|pinned| request.pin_all && reference.digest().is_none() && can_pin(&state, pinned));
+            .filter(|_| request.pin_all && reference.digest().is_none());
         // Without a pin, each node may have an image of its own under the tag.
         let mut platforms = Vec::new();
         if pinned.is_some() && is_mixed(&state) {
@@ -107,15 +106,6 @@ fn is_mixed(state: &State) -> bool {
 fn runnable(state: &State, platforms: Vec<Platform>) -> Vec<String> {
     let runs = |platform: &&Platform| state.nodes().any(|node| runs_platform(node, platform));
     platforms.iter().filter(runs).map(ToString::to_string).collect()
-}
-
-/// Returns whether a published tag may be pinned. An older leader would not publish it, and an older node would ignore its
-/// own copy. An existing pin stays when such a node joins.
-fn can_pin(state: &State, pinned: &str) -> bool {
-    let nodes = state.nodes().filter_map(|node| node.description.as_ref()).map(|it| it.feature_level);
-    let mut levels = nodes.chain(state.cluster().map(|cluster| cluster.feature_level));
-    levels.all(|level| level >= RELEASES_LEVEL)
-        || state.services().any(|service| service.spec.task.container.image == pinned)
 }
 
 /// Returns the manifest that a name has in the catalog.

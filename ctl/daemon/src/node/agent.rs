@@ -105,7 +105,6 @@ impl Agent {
             dns: config.dns.clone(),
             container_defaults: config.container_defaults.clone(),
             bridge_subnet: config.bridge_subnet,
-            upgrade_hold: Some(config.identity_dir().join(crate::identity::upgrade_hold::FILE)),
             is_daemon_start: !node.engine.has_run.load(Ordering::Relaxed),
         };
         let facilities = Facilities {

@@ -18,10 +18,11 @@ use pki::{Authority, Credentials, Issue, JoinToken, Material, imported_root::set
 use proto::{
     convert::availability_or_active,
     error_chain::full_chain,
+    feature_level::FEATURE_LEVEL,
     model::{
         Availability, Backups, Cluster, ClusterSpec, EdgeSpec, JoinTokens, Lock, ManagerStatus,
         Node as NodeObject, NodeDescription, NodeSpec, NodeState, NodeStatus, Problems, Role, RootCa,
-        RouteTls, cluster::FEATURE_LEVEL,
+        RouteTls,
     },
     wire::InitRequest,
 };

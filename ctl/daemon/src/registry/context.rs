@@ -3,7 +3,7 @@
 use super::{error::ApiError, route::Name};
 use crate::distribution::{Distribution, catalog::Actor};
 use manager_core::{
-    images::{access, replication},
+    images::replication,
     state::{
         State,
         records::{catalog::Catalog, catalog_change::CatalogChange},
@@ -22,8 +22,6 @@ pub(super) struct Context {
     pub distribution: Distribution,
     pub catalog: Arc<Catalog>,
     pub user: User,
-    /// Whether the cluster's feature level allows changes to the catalog.
-    pub is_writable: bool,
     /// The number of copies that each blob should have.
     pub desired_copies: usize,
     node: NodeId,
@@ -48,7 +46,6 @@ impl Context {
             catalog,
             actor: Actor { user: Some(user.id), addr: Some(client.to_canonical()) },
             user,
-            is_writable: access::is_enabled(state),
             desired_copies: replication::desired_copies(state),
             node,
         }

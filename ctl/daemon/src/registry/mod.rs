@@ -118,11 +118,6 @@ impl Registry {
         let repository = name.repository().to_owned();
         if action.writes() {
             access::check_write(&context.user, &repository)?;
-            if !context.is_writable {
-                return Err(ApiError::unavailable(
-                    "the cluster cannot store images yet: upgrade all managers first",
-                ));
-            }
         } else {
             access::check_read(&context.user, &repository)?;
         }

@@ -9,7 +9,7 @@ use manager_core::{
 };
 use proto::{
     error_chain::full_chain,
-    model::{Name, cluster::SOURCES_LEVEL, variables::Variables},
+    model::{Name, variables::Variables},
     wire::{EditStackRequest, EditStackResponse},
 };
 use std::sync::Arc;
@@ -31,8 +31,8 @@ pub struct TextDeployment {
     pub text: String,
     /// All variables.
     pub variables: Variables,
-    /// The revision of the source to replace with the file and the variables; `None` if the cluster cannot store them.
-    pub revision: Option<u64>,
+    /// The revision of the source to replace with the file and the variables.
+    pub revision: u64,
     /// Whether to remove the stack's objects that the file lacks.
     pub prune: bool,
     /// Whether to resolve unchanged image tags. A change of variables must not upgrade a database.
@@ -49,16 +49,14 @@ impl SourcesService {
         request: EditStackRequest,
     ) -> Result<EditStackResponse, Status> {
         let state = self.state().await?;
-        let is_supported = state.has_level(SOURCES_LEVEL);
-        if let Some(text) = request.text.clone().filter(|_| request.stack.is_empty() || !is_supported) {
+        if let Some(text) = request.text.clone().filter(|_| request.stack.is_empty()) {
             if let Some(name) = request.unset.first() {
                 return Err(Status::invalid_argument(format!(
                     "cannot remove variable {name:?}: no variables are stored"
                 )));
             }
-            let (variables, revision) = (Variables::from_iter(&request.set), is_supported.then_some(0));
             return self
-                .deploy_text(caller, TextDeployment { revision, ..deployment(&request, text, variables) })
+                .deploy_text(caller, deployment(&request, text, Variables::from_iter(&request.set)))
                 .await;
         }
         let stack = super::service::stack_name(&state, &request.stack)?;
@@ -83,7 +81,7 @@ impl SourcesService {
             if is_new_text {
                 changes.insert(0, format!("{} Compose file", if source.text.is_some() { '~' } else { '+' }));
             }
-            let (variables, revision) = (source.variables.clone(), Some(source.revision));
+            let (variables, revision) = (source.variables.clone(), source.revision);
             let deployed = self
                 .deploy_text(
                     caller,
@@ -177,7 +175,7 @@ impl SourcesService {
 
 fn deployment(request: &EditStackRequest, text: String, variables: Variables) -> TextDeployment {
     let (stack, prune, dry_run) = (request.stack.clone(), request.prune, request.dry_run);
-    TextDeployment { stack, text, variables, revision: None, prune, resolves_tags: true, dry_run }
+    TextDeployment { stack, text, variables, revision: 0, prune, resolves_tags: true, dry_run }
 }
 
 /// Returns the reason why a change of variables deploys nothing.

@@ -15,7 +15,6 @@ pub mod engine;
 pub mod event;
 pub mod event_stream;
 pub mod exec_config;
-pub mod feature_level;
 pub mod field_names;
 pub mod fields;
 pub mod filters;

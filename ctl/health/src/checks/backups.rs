@@ -146,10 +146,6 @@ fn summary(listed: &ListVolumeBackupsResponse, nodes: &[Node]) -> String {
     if !unprotected.is_empty() {
         summary += &format!("; {} unprotected", unprotected.join(" and "));
     }
-    if listed.default_is_partial {
-        summary +=
-            "; to cover project paths and anonymous volumes, run 'shoal swarm update --volume-backup' again";
-    }
     if let Some(volume) = relevant(listed).find(|volume| has_short_keep(volume)) {
         summary += &format!(
             "; no snapshot of {} expires until its `keep` covers the schedule's interval",

@@ -1,6 +1,6 @@
 //! `shoal alert channel`.
 
-use super::{list, rejection};
+use super::list;
 use crate::{
     args::{
         alert::{ChannelCommand, CreateArgs},
@@ -43,7 +43,7 @@ async fn create(session: &Session, args: CreateArgs) -> Result<(), CliError> {
         signing_secret: secret.clone().unwrap_or_default(),
         ca_pem: ca_pem.unwrap_or_default(),
     };
-    client.alerts().create_alert_channel(request).await.map_err(rejection)?;
+    client.alerts().create_alert_channel(request).await.map_err(CliError::cluster)?;
     if secret.is_some() {
         session.printer.note("Requests are signed with this secret, which is shown only once:");
     }
@@ -87,7 +87,7 @@ async fn rm(session: &Session, names: Vec<String>) -> Result<(), CliError> {
     let mut refusals = Refusals::default();
     for name in names {
         let response = client.remove_alert_channel(AlertChannelName { name: name.clone() }).await;
-        if refusals.take(response.map_err(rejection))?.is_some() {
+        if refusals.take(response.map_err(CliError::cluster))?.is_some() {
             session.printer.line(&name)?;
         }
     }
@@ -96,6 +96,6 @@ async fn rm(session: &Session, names: Vec<String>) -> Result<(), CliError> {
 
 async fn test(session: &Session, name: String) -> Result<(), CliError> {
     let request = AlertChannelName { name: name.clone() };
-    session.client().await?.alerts().test_alert_channel(request).await.map_err(rejection)?;
+    session.client().await?.alerts().test_alert_channel(request).await.map_err(CliError::cluster)?;
     Ok(session.printer.line(&format!("Test message delivered to {name}."))?)
 }

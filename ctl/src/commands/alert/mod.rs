@@ -14,7 +14,6 @@ use proto::{
     model::Problems,
     wire::{AlertThresholds, ListAlertsRequest, ListAlertsResponse, SilenceAlertsRequest},
 };
-use tonic::{Code, Status};
 
 /// Runs a subcommand.
 pub async fn run(session: &Session, command: AlertCommand) -> Result<(), CliError> {
@@ -31,7 +30,7 @@ pub async fn set_thresholds(
     client: &Client,
     changes: AlertThresholds,
 ) -> Result<(), CliError> {
-    let response = client.alerts().set_alert_thresholds(changes).await.map_err(rejection)?;
+    let response = client.alerts().set_alert_thresholds(changes).await.map_err(CliError::cluster)?;
     let AlertThresholds { disk, memory, cpu, errors } = response.into_inner();
     session.printer.note(&format!("Alert thresholds: disk={disk},memory={memory},cpu={cpu},errors={errors}"));
     Ok(())
@@ -65,7 +64,8 @@ async fn silence(session: &Session, args: SilenceArgs) -> Result<(), CliError> {
         target: args.target.unwrap_or_default(),
         duration_ms: duration_ms.unwrap_or(0),
     };
-    let response = session.client().await?.alerts().silence_alerts(request).await.map_err(rejection)?;
+    let response =
+        session.client().await?.alerts().silence_alerts(request).await.map_err(CliError::cluster)?;
     let line = if args.end {
         "Silence ended.".to_owned()
     } else {
@@ -76,15 +76,5 @@ async fn silence(session: &Session, args: SilenceArgs) -> Result<(), CliError> {
 
 async fn list(session: &Session) -> Result<ListAlertsResponse, CliError> {
     let response = session.client().await?.alerts().list_alerts(ListAlertsRequest {}).await;
-    Ok(response.map_err(rejection)?.into_inner())
-}
-
-/// Converts the error of an RPC that older managers lack.
-fn rejection(status: Status) -> CliError {
-    CliError::cluster(match status.code() {
-        Code::Unimplemented => {
-            Status::failed_precondition("the cluster cannot send alerts yet: upgrade all managers")
-        }
-        _ => status,
-    })
+    Ok(response.map_err(CliError::cluster)?.into_inner())
 }

@@ -54,9 +54,6 @@ pub async fn create(
         request.set_stdin(ContainerStdin::Kept);
     }
     let client = session.client().await?;
-    if request.options.is_some() || !request.endpoints.is_empty() {
-        client.require_engine("to use these container options").await.map_err(CliError::node)?;
-    }
     let image = args.image_and_command.first().map_or("", String::as_str);
     fetch(session, &client, image, policy, args.quiet).await?;
     if let Some(platform) = &args.platform {

@@ -64,7 +64,7 @@ async fn check_access(client: &Client) -> Result<(), CliError> {
     match InventoryClient::new(client.channel()).get_caller(GetCallerRequest {}).await {
         Ok(_) => Ok(()),
         Err(error) if error.code() == Code::Unavailable => {
-            let info = client.node().info(InfoRequest {}).await.ok();
+            let info = client.node().info(InfoRequest::default()).await.ok();
             let reason = info.and_then(|info| client::why_not_here(info.get_ref()));
             reason.map_or(Ok(()), |reason| Err(CliError::NotHere(reason)))
         }

@@ -1,6 +1,6 @@
 //! `image load`.
 
-use super::{Session, cluster_error, source, upload::upload};
+use super::{Session, source, upload::upload};
 use crate::{args::image::LoadArgs, error::CliError};
 use docker_core::image::familiar;
 use proto::wire::LoadImageRequest;
@@ -12,7 +12,7 @@ pub async fn run(session: &Session, args: LoadArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     let rpc = |requests: ReceiverStream<LoadImageRequest>| async move {
         match client.manager_images() {
-            Some(mut manager) => manager.load_image(requests).await.map_err(cluster_error),
+            Some(mut manager) => manager.load_image(requests).await.map_err(CliError::cluster),
             None => client.node().load_image(requests).await.map_err(CliError::node),
         }
     };

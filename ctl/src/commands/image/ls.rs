@@ -1,6 +1,6 @@
 //! `image ls`.
 
-use super::{Session, cluster_error};
+use super::Session;
 use crate::{
     args::image::LsArgs,
     error::CliError,
@@ -20,7 +20,7 @@ pub async fn run(session: &Session, args: LsArgs) -> Result<(), CliError> {
     if args.cluster {
         let listed = client.cluster_images().list_cluster_images(ListClusterImagesRequest {}).await;
         let (listed, shorten) =
-            (listed.map_err(cluster_error)?.into_inner(), !args.no_trunc && !args.digests);
+            (listed.map_err(CliError::cluster)?.into_inner(), !args.no_trunc && !args.digests);
         let format =
             listing::Format::choose(&cluster_images::LISTING, args.list.format.as_deref(), args.list.quiet);
         let rows = cluster_images::rows(&listed, &filters, shorten, times::now_ms());

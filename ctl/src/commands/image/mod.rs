@@ -20,7 +20,6 @@ pub use source::SourceError;
 
 use super::Session;
 use crate::{args::image::ImageCommand, error::CliError};
-use tonic::{Code, Status};
 
 /// Carries a command out.
 pub async fn run(session: &Session, command: ImageCommand) -> Result<(), CliError> {
@@ -38,14 +37,4 @@ pub async fn run(session: &Session, command: ImageCommand) -> Result<(), CliErro
         ImageCommand::History(args) => history::run(session, args).await,
         ImageCommand::Prune(args) => prune::run(session, args).await,
     }
-}
-
-/// Converts the failure of an image RPC to the cluster, which older managers do not implement.
-fn cluster_error(status: Status) -> CliError {
-    CliError::cluster(match status.code() {
-        Code::Unimplemented => {
-            Status::unimplemented("the cluster cannot store images yet: upgrade all managers first")
-        }
-        _ => status,
-    })
 }

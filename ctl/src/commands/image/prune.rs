@@ -21,9 +21,6 @@ pub async fn run(session: &Session, args: PruneArgs) -> Result<(), CliError> {
         confirmation::ask(&session.printer, &confirmation::prune_question(which, &args.filters))?;
     }
     let client = session.client().await?;
-    if !args.filters.is_empty() {
-        client.require_engine("to prune images with --filter").await.map_err(CliError::node)?;
-    }
     let pruned = client.node().prune_images(request).await.map_err(CliError::node)?.into_inner();
     pruned.images.iter().try_for_each(|image| tell(session, image))?;
     Ok(session.printer.line(&sizes::reclaimed(pruned.freed_bytes))?)

@@ -7,7 +7,6 @@ use proto::{
     image_reference::CLUSTER_REGISTRY,
     wire::{RegistryLogin, ResolveImageRequest, ResolveImageResponse, Service, ServiceSpec},
 };
-use tonic::Code;
 
 /// The login for an image's registry, if it is to go with the service.
 pub fn login(session: &Session, args: &ImageArgs, image: &str) -> Result<Option<RegistryLogin>, CliError> {
@@ -67,10 +66,6 @@ async fn call(
 async fn send(client: &Client, image: &str, options: ResolveImageRequest) -> ResolveImageResponse {
     let warning = match call(client, image, options).await {
         Ok(resolved) => return resolved,
-        // The daemon is older.
-        Err(status) if status.code() == Code::Unimplemented && client.manager_images().is_none() => {
-            String::new()
-        }
         Err(status) => format!(
             "cannot resolve image {image} to a digest, so each node uses its local image or pulls that name ({})",
             status.message()

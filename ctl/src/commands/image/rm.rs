@@ -1,6 +1,6 @@
 //! `image rm`.
 
-use super::{Session, cluster_error};
+use super::Session;
 use crate::{args::image::RmArgs, commands::several::Refusals, error::CliError};
 use docker_core::image::familiar;
 use proto::wire::{RemoveClusterImageRequest, RemoveImageRequest, RemoveImageResponse};
@@ -12,7 +12,7 @@ pub async fn run(session: &Session, args: RmArgs) -> Result<(), CliError> {
     for image in args.images {
         let answer = if args.cluster {
             let request = RemoveClusterImageRequest { reference: image };
-            client.cluster_images().remove_cluster_image(request).await.map_err(cluster_error)
+            client.cluster_images().remove_cluster_image(request).await.map_err(CliError::cluster)
         } else {
             let request = RemoveImageRequest { image, force: args.force };
             client.node().remove_image(request).await.map_err(CliError::node)

@@ -2,7 +2,6 @@
 
 use super::{Session, scope::Endpoint};
 use crate::{args::network::CreateArgs, commands::cluster_support, error::CliError, spec};
-use docker_core::feature_level;
 use proto::wire::CreateNetworkRequest;
 
 /// Creates a network, and prints its ID.
@@ -15,7 +14,6 @@ pub async fn run(session: &Session, mut args: CreateArgs) -> Result<(), CliError
         client.engine().create_local_network(request).await.map_err(CliError::node)?.into_inner().id
     } else {
         let network = spec::create_network(&args)?;
-        cluster_support::require(&client, &feature_level::of_network(&network)).await?;
         cluster_support::warn_of_mtus(session, &client, std::slice::from_ref(&network)).await;
         let request = CreateNetworkRequest { spec: Some(network) };
         client.control().create_network(request).await.map_err(CliError::cluster)?.into_inner().id

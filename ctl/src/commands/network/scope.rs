@@ -19,7 +19,7 @@ pub enum Endpoint {
 impl Endpoint {
     /// Queries the daemon's role.
     pub async fn of(client: &Client) -> Endpoint {
-        match client.node().info(InfoRequest {}).await.map(tonic::Response::into_inner) {
+        match client.node().info(InfoRequest::default()).await.map(tonic::Response::into_inner) {
             Ok(info) if info.state == "inactive" || info.role() == Role::Worker => Endpoint::Engine,
             Ok(_) => Endpoint::Manager,
             Err(_) => Endpoint::Cluster,
@@ -52,8 +52,6 @@ impl Scopes {
         }
         let local = match client.engine().list_local_networks(ListLocalNetworksRequest {}).await {
             Ok(listed) => listed.into_inner().networks,
-            // An older daemon has no local networks.
-            Err(status) if status.code() == Code::Unimplemented => Vec::new(),
             // A locked or failing engine must not hide the cluster's networks, or the cluster's own error.
             Err(status)
                 if endpoint == Endpoint::Manager

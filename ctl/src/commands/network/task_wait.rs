@@ -7,7 +7,6 @@ use crate::{
 };
 use docker_core::task::full_name;
 use proto::{
-    legacy_errors::wire_task_reason,
     model::TaskReason,
     wire::{GetServiceRequest, Network, ServiceView, Task, TaskState},
 };
@@ -91,7 +90,7 @@ fn progress(view: &ServiceView, task: &str, version: u64) -> Progress {
     match status.filter(|status| status.state() == TaskState::Running) {
         None => Progress::Ended,
         Some(status) if status.connections_version >= version => Progress::Done,
-        Some(status) if wire_task_reason(&status) == Some(TaskReason::ConnectFailed) => {
+        Some(status) if Option::from(status.reason()) == Some(TaskReason::ConnectFailed) => {
             Progress::Waiting(Some(status.message))
         }
         Some(_) => Progress::Waiting(None),

@@ -36,7 +36,7 @@ pub async fn warning(client: &Client, node: &str, departure: Departure) -> Resul
         Err(status) if matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded) => {
             Err(CliError::cluster(status))
         }
-        // An older leader lacks the RPC, and the change itself reports an unknown node or a missing permission.
+        // The change itself reports an unknown node or a missing permission.
         Err(_) => Ok(None),
     }
 }

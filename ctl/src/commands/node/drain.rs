@@ -4,13 +4,12 @@ use super::{Session, anonymous_volumes, data, own_name, switchover, update};
 use crate::{
     args::node::{DrainArgs, UpdateArgs},
     client::Client,
-    commands::{cluster_volumes, retry, several::Refusals, volume_backups::operation::Operations},
+    commands::{retry, several::Refusals, volume_backups::operation::Operations},
     error::CliError,
     output::drains,
 };
 use proto::wire::{GetNodeRequest, ListNodeDataRequest, ListTasksRequest, NodeState, Task};
 use std::time::{Duration, Instant};
-use tonic::Code;
 
 /// How often it is looked what is left on a node.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
@@ -57,7 +56,6 @@ async fn drain_with_volumes(
     moves_named: bool,
 ) -> Result<(), CliError> {
     let mut operations = Operations::connect(session).await?;
-    cluster_volumes::require_records(&operations.client).await?;
     for node in nodes {
         let moved = if moves_named {
             move_volumes(session, &mut operations, node).await
@@ -115,10 +113,7 @@ async fn wait_for_snapshots(session: &Session, mut client: Client, node: &str) -
     let mut is_announced = false;
     loop {
         let snapshots = retry::until_over(session, &mut client, async |client: &Client| {
-            match client.inventory().list_node_data(request.clone()).await {
-                Err(status) if status.code() == Code::Unimplemented => Ok(Some(Vec::new())),
-                listed => Ok(Some(listed?.into_inner().snapshots)),
-            }
+            Ok(Some(client.inventory().list_node_data(request.clone()).await?.into_inner().snapshots))
         })
         .await?;
         if !snapshots.iter().any(|it| it.is_copying) {

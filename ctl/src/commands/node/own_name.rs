@@ -12,7 +12,7 @@ pub async fn resolve(client: &Client, name: &str) -> Result<String, CliError> {
     if name != SELF {
         return Ok(name.to_owned());
     }
-    let info = client.node().info(InfoRequest {}).await.map_err(CliError::node)?.into_inner();
+    let info = client.node().info(InfoRequest::default()).await.map_err(CliError::node)?.into_inner();
     // A node outside of any cluster is told so by the call that follows.
     Ok(if info.node_id.is_empty() { name.to_owned() } else { info.node_id })
 }
@@ -28,7 +28,7 @@ pub async fn resolve_all(client: &Client, names: Vec<String>) -> Result<Vec<Stri
 
 /// The id of the called node; empty if it is in no cluster, or if it is a cluster that is called, as by a context.
 pub async fn own_id(client: &Client) -> Result<String, CliError> {
-    match client.node().info(InfoRequest {}).await {
+    match client.node().info(InfoRequest::default()).await {
         Ok(info) => Ok(info.into_inner().node_id),
         Err(status) if status.code() == Code::FailedPrecondition => Ok(String::new()),
         Err(status) => Err(CliError::node(status)),

@@ -4,13 +4,13 @@ use super::{Session, converge, own_variable};
 use crate::{
     args::service::CreateArgs,
     client::Client,
-    commands::{cluster_support, image::resolve},
+    commands::image::resolve,
     error::CliError,
     output::{quote::one_line, start_first},
     spec::{self, Surroundings},
     stack::NAMESPACE,
 };
-use docker_core::{feature_level, names};
+use docker_core::names;
 use proto::{
     model::Problems,
     network_promotion::promote_for,
@@ -50,7 +50,6 @@ pub async fn made(
     mut spec: ServiceSpec,
     registry_login: Option<RegistryLogin>,
 ) -> Result<Service, CliError> {
-    cluster_support::require(client, &feature_level::of_service(&spec)).await?;
     promote_for(&mut client.engine(), &mut client.control(), &mut spec).await.map_err(CliError::cluster)?;
     let request = CreateServiceRequest { spec: Some(spec), registry_login };
     match is_named {

@@ -1,11 +1,6 @@
 //! Changes of a service: read, edit, send with the version that was read.
 
-use crate::{
-    client::Client,
-    commands::{cluster_support, retry},
-    error::CliError,
-};
-use docker_core::feature_level;
+use crate::{client::Client, commands::retry, error::CliError};
 use proto::{
     model::Problems,
     wire::{GetServiceRequest, RegistryLogin, Service, ServiceSpec, UpdateServiceRequest},
@@ -32,11 +27,7 @@ pub async fn edit_with(
         let request = GetServiceRequest { service: service.to_owned() };
         let found = control.get_service(request).await.map_err(CliError::cluster)?.into_inner();
         let mut spec = found.spec.unwrap_or_default();
-        let supported = feature_level::of_service(&spec);
         change(&mut spec)?;
-        let mut added = feature_level::of_service(&spec);
-        added.retain(|option| !supported.contains(option));
-        cluster_support::require(client, &added).await?;
         let (service, version, registry_login) = (found.id, found.version, registry_login.clone());
         let request = UpdateServiceRequest { service, version, spec: Some(spec), registry_login };
         Ok(control.update_service(request).await.map_err(CliError::cluster)?.into_inner())

@@ -16,8 +16,8 @@ use docker_core::log_order::{LogOrder, PAUSE};
 use proto::{
     model::Problems,
     wire::{
-        GetServiceRequest, GetStackRequest, GetTaskRequest, ListNodesRequest, LogChunk, LogOptions,
-        LogsRequest, Node, SearchLogsRequest,
+        GetServiceRequest, GetTaskRequest, ListNodesRequest, LogChunk, LogOptions, LogsRequest, Node,
+        SearchLogsRequest,
     },
 };
 use std::{pin::pin, time::Duration};
@@ -61,12 +61,7 @@ pub async fn show_search(
     request: SearchLogsRequest,
     style: Style,
 ) -> Result<(), CliError> {
-    let mut batches = match LogSearch::open(session, client, request.clone()).await {
-        Err(error) if error.has_code(Code::Unimplemented) => {
-            return Box::pin(show_without_search(session, client, request, style)).await;
-        }
-        opened => opened?,
-    };
+    let mut batches = LogSearch::open(session, client, request).await?;
     let mut output = Output { session, client, composer: Composer::new(style), nodes: Vec::new() };
     while let Some(batch) = batches.next_or_warning().await? {
         let Some(source) = batch.source else {
@@ -81,25 +76,6 @@ pub async fn show_search(
             .await?;
     }
     output.end()
-}
-
-/// Prints the logs of existing tasks, through managers that predate `SearchLogs`.
-async fn show_without_search(
-    session: &Session,
-    client: &Client,
-    request: SearchLogsRequest,
-    style: Style,
-) -> Result<(), CliError> {
-    if !request.grep.is_empty() {
-        return Err(CliError::cluster(Status::unimplemented("upgrade the managers to use --grep")));
-    }
-    let targets = if request.stack.is_empty() {
-        vec![request.service]
-    } else {
-        let stack = client.control().get_stack(GetStackRequest { stack: request.stack }).await;
-        stack.map_err(CliError::cluster)?.into_inner().service_ids
-    };
-    show_all(session, client, targets, request.options.unwrap_or_default(), style).await
 }
 
 /// Returns the selection of lines and their style.
@@ -123,35 +99,20 @@ pub async fn show(
     options: LogOptions,
     style: Style,
 ) -> Result<(), CliError> {
-    show_all(session, client, vec![target], options, style).await
-}
-
-/// Prints the merged logs of several services or tasks.
-async fn show_all(
-    session: &Session,
-    client: &Client,
-    targets: Vec<String>,
-    options: LogOptions,
-    style: Style,
-) -> Result<(), CliError> {
     let mut output = Output { session, client, composer: Composer::new(style), nodes: Vec::new() };
     if !style.raw {
         let answer = client.control().list_nodes(ListNodesRequest {}).await.map_err(CliError::cluster)?;
         output.nodes = answer.into_inner().nodes;
     }
-    let is_task = match targets.as_slice() {
-        [target] if !options.follow => {
-            client.control().get_service(GetServiceRequest { service: target.clone() }).await.is_err()
-        }
-        _ => false,
-    };
+    let is_task = !options.follow
+        && client.control().get_service(GetServiceRequest { service: target.clone() }).await.is_err();
     let mut order = LogOrder::new(options.follow || is_task);
-    let mut streams = Vec::new();
-    for target in targets {
-        let request = LogsRequest { target, options: Some(options) };
-        streams.push(client.control().logs(request).await.map_err(CliError::cluster)?.into_inner());
-    }
-    let mut chunks = pin!(futures::stream::select_all(streams).timeout(PAUSE));
+    let stream = client
+        .control()
+        .logs(LogsRequest { target, options: Some(options) })
+        .await
+        .map_err(CliError::cluster)?;
+    let mut chunks = pin!(stream.into_inner().timeout(PAUSE));
     let ended = loop {
         match chunks.next().await {
             Some(Ok(Ok(chunk))) => output.chunks(order.add(chunk)).await?,

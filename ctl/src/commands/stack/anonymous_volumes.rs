@@ -2,10 +2,7 @@
 
 use crate::{
     client::Client,
-    commands::{
-        cluster_support,
-        image::resolve::{self, image_of},
-    },
+    commands::image::resolve::{self, image_of},
     error::CliError,
     parse::choice::ResolveImage,
     stack::anonymous_volumes::{self as rules, Inputs, has_one_task, kept, named},
@@ -14,11 +11,9 @@ use futures::future::join_all;
 use proto::{
     convert::registry_of,
     image_reference::CLUSTER_REGISTRY,
-    model::cluster::STORAGE_LEVEL,
     wire::{ApplyStackRequest, ApplyStackResponse, ListClusterVolumesRequest, RegistryLogin, ServiceSpec},
 };
 use std::collections::BTreeMap;
-use tonic::Code;
 
 /// Names the anonymous volumes in a request whose images are pinned. Returns warnings about those that may not be kept.
 pub async fn keep(
@@ -28,10 +23,6 @@ pub async fn keep(
     when: ResolveImage,
     renews: bool,
 ) -> Result<Vec<String>, CliError> {
-    let level = match cluster_support::cluster(client).await {
-        Err(status) if status.code() == Code::Unimplemented => 0,
-        cluster => cluster.map_err(CliError::cluster)?.feature_level,
-    };
     let (mut services, mut logins) = (Vec::new(), BTreeMap::new());
     for service in &mut request.spec.get_or_insert_default().services {
         let Some(spec) = &mut service.spec else { continue };
@@ -57,7 +48,7 @@ pub async fn keep(
         let is_unbuilt = request.dry_run && registry_of(image) == CLUSTER_REGISTRY;
         match images.get(image) {
             Some(Ok(paths)) => inputs.declared = paths.as_slice(),
-            Some(Err(cause)) if may_add && !is_unbuilt && level >= STORAGE_LEVEL => warnings.push(format!(
+            Some(Err(cause)) if may_add && !is_unbuilt  => warnings.push(format!(
                 "service {}: cannot read the VOLUME paths of its image ({cause}): list them under `volumes`, or their data may \
                  be lost with each task",
                 spec.name
@@ -68,13 +59,6 @@ pub async fn keep(
         let added = added_targets(&draft, deployed);
         if added.is_empty() {
             *spec = draft;
-            continue;
-        }
-        if level < STORAGE_LEVEL {
-            warnings.push(format!(
-                "service {}: the data in {added} is lost with each task: upgrade all managers, or mount a named volume",
-                spec.name
-            ));
             continue;
         }
         if existing.is_none() {
@@ -93,10 +77,8 @@ pub async fn keep(
 
 /// Returns the notices for an applied stack. `before` has the services from before the deployment.
 pub fn notices(applied: &ApplyStackResponse, before: &[ServiceSpec]) -> Vec<String> {
-    let requested = applied.stack.iter().flat_map(|stack| &stack.spec).flat_map(|spec| &spec.services);
-    let wanted: Vec<&ServiceSpec> = requested.filter_map(|it| it.spec.as_ref()).collect();
     let after: Vec<&ServiceSpec> = applied.services.iter().filter_map(|it| it.spec.as_ref()).collect();
-    rules::notices(before, &wanted, &after)
+    rules::notices(before, &after)
 }
 
 /// Lists the targets of the kept volumes that the deployed service lacks.

@@ -4,14 +4,10 @@ use super::{Session, release};
 use crate::{
     args::stack_backups::{RestoreArgs, SnapshotArgs, SnapshotsArgs},
     client::Client,
-    commands::{
-        cluster_support, project_delivery,
-        volume_backups::{operation::Operations, rejection},
-    },
+    commands::{project_delivery, volume_backups::operation::Operations},
     error::CliError,
     output::{listing, releases, stack_snapshots},
 };
-use docker_core::feature_level::STACK_SNAPSHOTS;
 use futures::FutureExt;
 use proto::wire::{
     GetStackRequest, ListVolumeBackupsRequest, Release, StartStackOperationRequest,
@@ -23,8 +19,9 @@ use tonic::{Code, Status};
 /// Takes a snapshot, and prints its ID.
 pub async fn snapshot(session: &Session, args: SnapshotArgs) -> Result<(), CliError> {
     let mut operations = connect(session).await?;
-    let started =
-        start(&operations.client, &args.stack, Kind::Snapshot(Snapshot {})).await.map_err(rejection)?;
+    let started = start(&operations.client, &args.stack, Kind::Snapshot(Snapshot {}))
+        .await
+        .map_err(CliError::cluster)?;
     Ok(session.printer.line(&operations.finish(started).await?.snapshot)?)
 }
 
@@ -33,7 +30,7 @@ pub async fn before_deployment(session: &Session, stack: &str) -> Result<String,
     let mut operations = connect(session).await?;
     let id = match start(&operations.client, stack, Kind::Snapshot(Snapshot {})).await {
         Err(status) if status.code() == Code::NotFound => String::new(),
-        started => operations.finish(started.map_err(rejection)?).await?.snapshot,
+        started => operations.finish(started.map_err(CliError::cluster)?).await?.snapshot,
     };
     if operations.interrupts.recv().now_or_never().is_some() {
         return Err(CliError::Canceled("the deployment was canceled before it changed anything".to_owned()));
@@ -54,9 +51,9 @@ pub async fn suggest_restore(session: &Session, client: &Client, stack: &str, ro
 /// Lists the snapshots of a stack, the newest first.
 pub async fn list(session: &Session, args: SnapshotsArgs) -> Result<(), CliError> {
     let client = session.client().await?;
-    cluster_support::require(&client, &[STACK_SNAPSHOTS]).await?;
     let request = ListVolumeBackupsRequest { stack: args.stack.clone(), ..Default::default() };
-    let listed = client.volume_backups().list_volume_backups(request).await.map_err(rejection)?.into_inner();
+    let listed =
+        client.volume_backups().list_volume_backups(request).await.map_err(CliError::cluster)?.into_inner();
     // Snapshots outlive their stack.
     if listed.volumes.is_empty() {
         client.control().get_stack(GetStackRequest { stack: args.stack }).await.map_err(CliError::cluster)?;
@@ -75,7 +72,8 @@ pub async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliErro
     let restore =
         Restore { snapshot: snapshot.unwrap_or_default(), at, from_stack: from.unwrap_or_default(), undo };
     let mut operations = connect(session).await?;
-    let started = start(&operations.client, &stack, Kind::Restore(restore)).await.map_err(rejection)?;
+    let started =
+        start(&operations.client, &stack, Kind::Restore(restore)).await.map_err(CliError::cluster)?;
     let restored = operations.finish(started).await?;
     session
         .printer
@@ -87,7 +85,6 @@ pub async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliErro
 
 async fn connect(session: &Session) -> Result<Operations<'_>, CliError> {
     let operations = Operations::connect(session).await?;
-    cluster_support::require(&operations.client, &[STACK_SNAPSHOTS]).await?;
     Ok(operations)
 }
 

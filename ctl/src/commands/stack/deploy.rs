@@ -19,7 +19,6 @@ use crate::{
         json, stack_changes, start_first,
     },
 };
-use docker_core::feature_level::{STACK_SNAPSHOTS, STACK_TTL};
 use proto::{
     network_promotion::promote,
     wire::{ApplyStackRequest, ApplyStackResponse, StackSpec},
@@ -82,12 +81,9 @@ async fn apply(
     let replaced =
         if args.replace_containers { find_project(&client, &read.stack).await? } else { Vec::new() };
     request.replaced_containers = replaced.iter().map(|container| container.id.clone()).collect();
-    request.release = Some(release::options(&client, &args.release, &read).await?);
+    request.release = Some(release::options(&args.release, &read).await);
     request.text = read.text_of_run();
     request.ttl_ms = args.ttl;
-    let options = args.ttl.map(|_| STACK_TTL).into_iter().chain(args.snapshot.then_some(STACK_SNAPSHOTS));
-    cluster_support::require(&client, &Vec::from_iter(options)).await?;
-    read.require_support(&client, request.spec.get_or_insert_default()).await?;
     let archives = project_files::plan(session, &client, &read, &mut request, &args.project_files).await?;
     cluster_support::warn_of_mtus(session, &client, &request.spec.get_or_insert_default().networks).await;
     if args.with_registry_auth {
@@ -104,8 +100,7 @@ async fn apply(
         let mut trial = ApplyStackRequest { dry_run: true, ..request.clone() };
         let spec = trial.spec.get_or_insert_default();
         plan.apply(&client, spec).await?;
-        read.reconcile(&client, spec, &plan.deployed()).await?;
-        read.drop_rejected(&client, &mut trial, &plan.deployed()).await;
+        read.reconcile(spec, &plan.deployed());
         client.control().apply_stack(trial).await.map_err(|status| read.rejection(status))?;
         plan.build(session, &overrides(args)).await?;
     }
@@ -113,14 +108,13 @@ async fn apply(
     plan.apply(&client, spec).await?;
     let pinned = images::pin(&client, &read, spec, when, &request.registry_logins, plan.services()).await?;
     pinned.print_warnings(session);
-    project::print_warnings(session, &read.reconcile(&client, spec, &pinned.services).await?);
+    read.reconcile(spec, &pinned.services);
     for warning in
         anonymous_volumes::keep(&client, &mut request, &pinned.services, when, args.renew_anon_volumes)
             .await?
     {
         session.printer.warning(&warning);
     }
-    project::print_warnings(session, &read.drop_rejected(&client, &mut request, &pinned.services).await);
     if args.dry_run {
         Takeover::prepare(session, &client, &read, &request, &replaced).await?;
         return diff::show(session, &client, &read, request).await.map(|_| None);

@@ -4,15 +4,11 @@ use super::{Session, anonymous_volumes, build::Plan, images, left_over, project,
 use crate::{
     args::stack::DiffArgs,
     client::Client,
-    commands::cluster_support,
     error::CliError,
     output::{quote, release_order, stack_changes},
 };
 use docker_core::node::hostname;
-use proto::{
-    model::cluster::RELEASES_LEVEL,
-    wire::{ApplyStackRequest, ApplyStackResponse, ListNodesRequest},
-};
+use proto::wire::{ApplyStackRequest, ApplyStackResponse, ListNodesRequest};
 use std::collections::BTreeMap;
 
 /// Shows what a deployment would change. Scripts can tell a difference from a failure to look for one.
@@ -31,7 +27,6 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     let read = project::read(&args.project, args.stack.as_deref())?;
     let mut request = read.request(session, args.prune, true)?;
     let client = session.client().await?;
-    read.require_support(&client, request.spec.get_or_insert_default()).await?;
     project_files::plan(session, &client, &read, &mut request, &args.project_files).await?;
     let plan = Plan::new(session, &client, &read, &request, &args.builds, when).await?;
     plan.note_skipped(session);
@@ -39,11 +34,10 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     plan.apply(&client, spec).await?;
     let pinned = images::pin(&client, &read, spec, when, &Default::default(), plan.services()).await?;
     pinned.print_warnings(session);
-    project::print_warnings(session, &read.reconcile(&client, spec, &pinned.services).await?);
+    read.reconcile(spec, &pinned.services);
     for warning in anonymous_volumes::keep(&client, &mut request, &pinned.services, when, false).await? {
         session.printer.warning(&warning);
     }
-    project::print_warnings(session, &read.drop_rejected(&client, &mut request, &pinned.services).await);
     show(session, &client, &read, request).await
 }
 
@@ -80,9 +74,7 @@ pub async fn plan(
     let mut text = stack_changes::planned(&applied.changes, &hostnames)?;
     let spec = applied.stack.as_ref().and_then(|stack| stack.spec.as_ref());
     let order = spec.map(|spec| release_order::lines(spec, &applied.changes)).unwrap_or_default();
-    if !order.is_empty()
-        && cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level >= RELEASES_LEVEL
-    {
+    if !order.is_empty() {
         text += &format!("order:\n    {}\n", order.join("\n    "));
     }
     Ok((applied, quote::escaped_lines(&text)))

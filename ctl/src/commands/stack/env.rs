@@ -5,7 +5,7 @@ use super::{
     converge::Wait,
     follow::Waiter,
     release,
-    source::{self, rejection},
+    source::{self},
 };
 use crate::{
     args::stack_sources::{EnvChangeArgs, EnvCommand, EnvSetArgs},
@@ -79,7 +79,7 @@ async fn change(
         ..Default::default()
     };
     let client = session.client().await?;
-    let response = client.sources().edit_stack(request).await.map_err(rejection)?.into_inner();
+    let response = client.sources().edit_stack(request).await.map_err(CliError::cluster)?.into_inner();
     if response.differs {
         session.printer.line(quote::escaped_lines(&response.changes).trim_end())?;
     } else if args.dry_run {

@@ -1,6 +1,6 @@
 //! `stack follow`, `stack sync` and `stack unfollow`, and waiting for a run.
 
-use super::{Session, env, source::rejection};
+use super::{Session, env};
 use crate::{
     args::{
         service::WaitArgs,
@@ -75,7 +75,7 @@ pub async fn follow(session: &Session, args: FollowArgs) -> Result<(), CliError>
         reset_host_keys: args.reset_host_keys,
     };
     let client = session.client().await?;
-    let source = client.sources().follow_stack(request).await.map_err(rejection)?.into_inner();
+    let source = client.sources().follow_stack(request).await.map_err(CliError::cluster)?.into_inner();
     let git = source.git.unwrap_or_default();
     if !git.deploy_key.is_empty() {
         session.printer.line(&format!("Deploy key: {}", git.deploy_key))?;
@@ -97,7 +97,7 @@ pub async fn sync(session: &Session, args: SyncArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     let request =
         SyncStackRequest { stack: args.stack, overwrite_project_files: args.overwrite_project_files };
-    let source = client.sources().sync_stack(request).await.map_err(rejection)?.into_inner();
+    let source = client.sources().sync_stack(request).await.map_err(CliError::cluster)?.into_inner();
     Waiter::new(session, &source.stack, source.git.map_or(0, |git| git.requested_run), &args.wait)
         .run(client)
         .await
@@ -106,7 +106,8 @@ pub async fn sync(session: &Session, args: SyncArgs) -> Result<(), CliError> {
 /// Ends following.
 pub async fn unfollow(session: &Session, args: UnfollowArgs) -> Result<(), CliError> {
     let mut sources = session.client().await?.sources();
-    let source = sources.unfollow_stack(StackSourceName { stack: args.stack }).await.map_err(rejection)?;
+    let source =
+        sources.unfollow_stack(StackSourceName { stack: args.stack }).await.map_err(CliError::cluster)?;
     Ok(session.printer.line(&source.get_ref().stack)?)
 }
 

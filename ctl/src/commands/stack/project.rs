@@ -6,25 +6,18 @@ use super::{
 };
 use crate::{
     args::stack::{ProjectArgs, RunInput},
-    client::Client,
-    commands::{cluster_support, payload::content},
+    commands::payload::content,
     error::{CliError, ComposeErrors},
     stack::{
-        self, backups, container_names, deployed, devices, fixed_addresses, hooks, kernel_options, one_shot,
-        project_files::Checkout, rejected, replication, split_keys, stack_spec,
+        self, backups, container_names, devices, one_shot, project_files::Checkout, replication, stack_spec,
     },
 };
 use compose::{Loaded, Report, Source};
 use proto::{
     content_digest::{Algorithm, ContentDigest},
     convert::check_stack_size,
-    model::{
-        cluster::{FOLLOWERS_LEVEL, STORAGE_LEVEL, VOLUMES_LEVEL},
-        variables::STORED_BYTES_MAX,
-    },
-    wire::{
-        ApplyStackRequest, Content, GetClusterRequest, ListNetworksRequest, ServiceSpec, StackSpec, StackText,
-    },
+    model::variables::STORED_BYTES_MAX,
+    wire::{ApplyStackRequest, Content, ServiceSpec, StackSpec, StackText},
 };
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 use tonic::{Code, Status};
@@ -142,26 +135,6 @@ impl Read {
         (text.len() <= STORED_BYTES_MAX).then(|| StackText { text, ..Default::default() })
     }
 
-    /// Rejects the keys that need a higher feature level than the cluster has.
-    pub async fn require_support(&self, client: &Client, spec: &StackSpec) -> Result<(), CliError> {
-        for (policies, level) in [
-            (backups::unsupported(&self.loaded.project, &self.report), VOLUMES_LEVEL),
-            (replication::unsupported(&self.loaded.project, &self.report), STORAGE_LEVEL),
-        ] {
-            if !policies.is_empty()
-                && cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level < level
-            {
-                return Err(ComposeErrors(policies).into());
-            }
-        }
-        let problems = cluster_support::unsupported_in_stack(client, spec).await?;
-        if problems.is_empty() {
-            return Ok(());
-        }
-        let locate = stack::locator(&self.loaded.project, &self.stack, &self.report);
-        Err(ComposeErrors(problems.iter().filter_map(locate).collect()).into())
-    }
-
     /// Returns the error for a failed `ApplyStack` RPC, with positions in the Compose files.
     pub fn rejection(&self, status: Status) -> CliError {
         let is_denied_run = self.run.is_some() && status.code() == Code::PermissionDenied;
@@ -174,77 +147,18 @@ impl Read {
         if is_denied_run { CliError::RunDenied(Box::new(error)) } else { error }
     }
 
-    /// Marks the one-shot services, and adjusts the spec to the deployed networks and services. Returns the warnings.
-    pub async fn reconcile(
-        &self,
-        client: &Client,
-        spec: &mut StackSpec,
-        services: &[ServiceSpec],
-    ) -> Result<Report, CliError> {
-        let report = Report::default();
-        one_shot::disable_restarts(spec, &self.loaded.project);
-        container_names::label(spec, &self.loaded.project);
-        if devices::are_used(spec) || hooks::are_used(&self.loaded.project) {
-            match cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level {
-                FOLLOWERS_LEVEL.. => devices::share(spec, &self.loaded.project),
-                _ => hooks::drop_unsupported(spec, &self.loaded.project, &report),
-            }
-        }
-        deployed::keep_binds(spec, &self.loaded.project, services);
-        split_keys::keep_in_services(spec, &self.loaded.project, services, &report);
-        crate::stack::ports::choose_free(spec, &self.loaded.project, services);
-        if spec.networks.iter().any(|it| it.driver == deployed::BRIDGE || split_keys::are_in(&it.labels)) {
-            let listed =
-                client.control().list_networks(ListNetworksRequest {}).await.map_err(CliError::cluster)?;
-            let networks: Vec<_> =
-                listed.into_inner().networks.into_iter().filter_map(|it| it.spec).collect();
-            deployed::convert_bridges(spec, &self.loaded.project, &networks, &report);
-            split_keys::keep_in_networks(spec, &self.loaded.project, &networks, &report);
-        }
-        if fixed_addresses::are_used(&self.loaded.project) {
-            let cluster =
-                client.control().get_cluster(GetClusterRequest {}).await.map_err(CliError::cluster)?;
-            fixed_addresses::drop_unsupported(
-                spec,
-                &self.loaded.project,
-                cluster.into_inner().feature_level,
-                &report,
-            );
-        }
-        Ok(report)
-    }
-
-    /// Removes the fixed addresses and the implied aliases that the managers reject in a dry run. Returns the warnings,
-    /// including those about kernel options that do not take effect yet.
-    pub async fn drop_rejected(
-        &self,
-        client: &Client,
-        request: &mut ApplyStackRequest,
-        services: &[ServiceSpec],
-    ) -> Report {
-        let (project, report) = (&self.loaded.project, Report::default());
-        // The managers report one error for each service, so a removal can reveal the next. Other errors recur in the real request.
-        let mut is_unchecked = rejected::needs_dry_run(project)
-            || kernel_options::users(request.spec.get_or_insert_default()).next().is_some();
-        while is_unchecked {
-            let trial = ApplyStackRequest { dry_run: true, ..request.clone() };
-            is_unchecked = match client.control().apply_stack(trial).await {
-                Err(status) if status.code() == Code::FailedPrecondition => rejected::remove(
-                    request.spec.get_or_insert_default(),
-                    project,
-                    services,
-                    &status,
-                    &report,
-                ),
-                Ok(planned) => {
-                    let spec = request.spec.get_or_insert_default();
-                    kernel_options::warn_of_deferred(spec, project, &planned.get_ref().services, &report);
-                    false
-                }
-                Err(_) => false,
-            };
-        }
-        report
+    /// Applies Compose's defaults where they differ from Swarm's, and chooses ports that the deployed `services` leave free.
+    pub fn reconcile(&self, spec: &mut StackSpec, services: &[ServiceSpec]) {
+        let project = &self.loaded.project;
+        one_shot::disable_restarts(spec, project);
+        container_names::label(spec, project);
+        devices::share(spec, project);
+        stack::ports::choose_free(spec, project, services);
+        // Compose files expect all services on a network to reach each other, and a bridge does not span nodes.
+        spec.networks
+            .iter_mut()
+            .filter(|network| network.driver == "bridge")
+            .for_each(|network| network.driver.clear());
     }
 
     /// What the managers are asked for, if nothing is wrong with the files and those that secrets and configs are made of.

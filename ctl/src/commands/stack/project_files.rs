@@ -22,7 +22,6 @@ use proto::{
     },
 };
 use std::{mem, path::Path, time::UNIX_EPOCH};
-use tonic::Code;
 
 /// The size of one message.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -74,12 +73,8 @@ async fn rewrite(
         cluster: Default::default(),
         deployer,
     };
-    match client.inventory().inspect_project(survey.request()).await {
-        Ok(response) => survey.cluster = response.into_inner(),
-        // With older managers, all paths stay bind mounts.
-        Err(status) if status.code() == Code::Unimplemented => {}
-        Err(status) => return Err(CliError::cluster(status)),
-    }
+    survey.cluster =
+        client.inventory().inspect_project(survey.request()).await.map_err(CliError::cluster)?.into_inner();
     if let Some(run) = &read.run {
         survey.tracked = Some(git::tracked_in_run(run, Path::new(&read.checkout.directory)));
     } else if !survey.data_paths().is_empty() {

@@ -4,18 +4,12 @@ use super::{Session, git, project::Read};
 use crate::{
     args::stack::ReleaseArgs,
     client::Client,
-    commands::{
-        cluster_support,
-        retry::{is_lost, until_over},
-    },
+    commands::retry::{is_lost, until_over},
     error::CliError,
 };
 use futures::stream::{self, LocalBoxStream, StreamExt};
-use proto::{
-    model::{Problems, cluster::RELEASES_LEVEL},
-    wire::{
-        ApplyStackResponse, ListReleasesRequest, Release, ReleaseOptions, release::State, stack_change::Kind,
-    },
+use proto::wire::{
+    ApplyStackResponse, ListReleasesRequest, Release, ReleaseOptions, release::State, stack_change::Kind,
 };
 use std::{path::Path, time::Duration};
 use tonic::{Code, Status};
@@ -23,38 +17,18 @@ use tonic::{Code, Status};
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 
 /// Returns the options for the release of a project.
-pub async fn options(client: &Client, args: &ReleaseArgs, read: &Read) -> Result<ReleaseOptions, CliError> {
-    let flags = [
-        ("--message", args.message.is_some()),
-        ("--rollback-on-failure", args.rollback_on_failure),
-        ("--cancel-running", args.cancel_running),
-    ];
-    if let Some((flag, _)) = flags.into_iter().find(|(_, is_set)| *is_set) {
-        require_support(client, flag).await?;
-    }
+pub async fn options(args: &ReleaseArgs, read: &Read) -> ReleaseOptions {
     let commit = match &read.run {
         Some(run) => run.commit.clone(),
         None => git::commit(Path::new(&read.checkout.directory)).await.unwrap_or_default(),
     };
-    Ok(ReleaseOptions {
+    ReleaseOptions {
         message: args.message.clone().unwrap_or_default(),
         commit,
         rollback_on_failure: args.rollback_on_failure,
         cancel_running: args.cancel_running,
         snapshot: String::new(),
-    })
-}
-
-/// Rejects a flag or command if the cluster records no releases.
-pub async fn require_support(client: &Client, subject: &'static str) -> Result<(), CliError> {
-    let level = cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level;
-    if level >= RELEASES_LEVEL {
-        return Ok(());
     }
-    let error = format!(
-        "needs feature level {RELEASES_LEVEL}, but the cluster has level {level}: upgrade all managers first"
-    );
-    Err(Problems::one(subject, error).into())
 }
 
 /// Gives the services whose updates wait their new specs, which notices and URLs are about.

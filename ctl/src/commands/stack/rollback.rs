@@ -14,7 +14,6 @@ use proto::wire::{ListServicesRequest, Release, RollbackStackRequest, StackSpec}
 /// Restores an earlier release, and waits for it.
 pub async fn run(session: &Session, args: RollbackArgs) -> Result<(), CliError> {
     let mut client = session.client().await?;
-    release::require_support(&client, "stack rollback").await?;
     let request = RollbackStackRequest {
         stack: args.stack.clone(),
         to: args.to.unwrap_or(0),

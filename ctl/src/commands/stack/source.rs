@@ -8,7 +8,7 @@ use crate::{
     output::{json, quote, stack_source, times},
 };
 use proto::wire::{GetStackSourceRequest, StackSource};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// Prints a stack's source, its stored file, or the output of one run.
 pub async fn run(session: &Session, args: SourceArgs) -> Result<(), CliError> {
@@ -37,15 +37,5 @@ pub async fn run(session: &Session, args: SourceArgs) -> Result<(), CliError> {
 /// Fetches a source with all its runs.
 pub(super) async fn get(client: &Client, stack: String) -> Result<StackSource, CliError> {
     let request = GetStackSourceRequest { stack, first_run: 0 };
-    Ok(client.sources().get_stack_source(request).await.map_err(rejection)?.into_inner())
-}
-
-/// Converts the error of an RPC about sources, which older managers lack.
-pub(super) fn rejection(status: Status) -> CliError {
-    CliError::cluster(match status.code() {
-        Code::Unimplemented => {
-            Status::failed_precondition("the managers cannot store a stack's source: upgrade them first")
-        }
-        _ => status,
-    })
+    Ok(client.sources().get_stack_source(request).await.map_err(CliError::cluster)?.into_inner())
 }

@@ -21,7 +21,6 @@ use std::{
     sync::mpsc,
     time::{Duration, Instant},
 };
-use tonic::Code;
 
 /// Where the key may be, besides in a file.
 const KEY_VARIABLE: &str = "SHOAL_BACKUP_KEY";
@@ -82,17 +81,9 @@ pub enum BackupFault {
          'shoal swarm backup ls'"
     )]
     NotWritten,
-    /// The leader is of an older version.
-    #[error(
-        "--with-images is not supported by this cluster, which stores no images: omit it, or upgrade all managers"
-    )]
-    ImagesUnsupported,
     /// The stream ended early.
     #[error("the manager sent an incomplete backup, so no file was written: try again")]
     Incomplete,
-    /// The feature level is too low.
-    #[error("this cluster does not support a bucket yet: upgrade all managers")]
-    BucketUnsupported,
     /// No bucket is set.
     #[error("the cluster has no bucket: set one with 'shoal swarm backup target set'")]
     NoBucket,
@@ -138,12 +129,7 @@ async fn export(session: &Session, path: &Path, with_images: bool) -> Result<(),
         true => backups.export_backup_with_images(ExportBackupRequest {}).await,
         false => backups.export_backup(ExportBackupRequest {}).await,
     };
-    let mut pieces = match started {
-        Err(status) if with_images && status.code() == Code::Unimplemented => {
-            return Err(BackupFault::ImagesUnsupported.into());
-        }
-        started => started.map_err(CliError::cluster)?.into_inner(),
-    };
+    let mut pieces = started.map_err(CliError::cluster)?.into_inner();
     let failed = |source| BackupFault::Write { path: path.to_owned(), source };
     let (mut file, mut header, mut written) = (whole_file::Writer::create(path).map_err(failed)?, None, 0);
     while let Some(piece) = pieces.message().await.map_err(CliError::cluster)? {
@@ -171,7 +157,10 @@ async fn export(session: &Session, path: &Path, with_images: bool) -> Result<(),
 async fn create(session: &Session) -> Result<(), CliError> {
     let client = session.client().await?;
     let is_writable = |it: &ListVolumeBackupsResponse| !it.target_url.is_empty() && !it.is_standby;
-    let url = bucket::status(&client).await.map(|status| status.filter(is_writable).map(|it| it.target_url));
+    let url = bucket::list(&client)
+        .await
+        .map_err(CliError::cluster)
+        .map(|status| Some(status).filter(is_writable).map(|it| it.target_url));
     // A context cannot list a node's files, so without a bucket it has no result to wait for.
     let (is_local, url) = match (listed(session).await, url) {
         (Ok(_), url) => (true, url?),

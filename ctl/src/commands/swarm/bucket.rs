@@ -7,14 +7,13 @@ use crate::{
         swarm::backup::{BucketArgs, ResumeArgs, TargetCommand},
     },
     client::Client,
-    commands::{cluster_support, project_delivery, retry::is_lost, service::converge},
+    commands::{project_delivery, retry::is_lost, service::converge},
     error::CliError,
     output::{progress::Goal, times, volume_operations::snapshot_with_age},
     terminal,
 };
-use docker_core::feature_level::VERIFY_LIMIT;
 use proto::{
-    model::{Problems, cluster::VOLUMES_LEVEL},
+    model::Problems,
     wire::{
         BackupTarget, GetRecoveryRequest, GetRecoveryResponse, GetServiceRequest, ListVolumeBackupsRequest,
         ListVolumeBackupsResponse, RestoreFromBucketRequest, ResumeBackupsRequest, SetBackupTargetRequest,
@@ -45,9 +44,7 @@ pub(super) async fn target(session: &Session, command: TargetCommand) -> Result<
         TargetCommand::Show => return show(session).await,
     };
     let client = session.client().await?;
-    let before = status(&client).await?.ok_or(BackupFault::BucketUnsupported)?;
-    let limit = target.as_ref().and_then(|target| target.verify_limit_bytes);
-    cluster_support::require(&client, limit.map(|_| VERIFY_LIMIT).as_slice()).await?;
+    let before = list(&client).await.map_err(CliError::cluster)?;
     let url = target.as_ref().map(|target| target.url.clone());
     let all = ListVolumeBackupsRequest { all_snapshots: true, ..Default::default() };
     let all = client.volume_backups().list_volume_backups(all).await.map_err(CliError::cluster)?.into_inner();
@@ -79,8 +76,8 @@ fn left_behind(listed: &ListVolumeBackupsResponse) -> Option<String> {
 }
 
 async fn show(session: &Session) -> Result<(), CliError> {
-    let status = status(&session.client().await?).await?;
-    let status = status.filter(|status| !status.target_url.is_empty()).ok_or(BackupFault::NoBucket)?;
+    let status = list(&session.client().await?).await.map_err(CliError::cluster)?;
+    let status = Some(status).filter(|status| !status.target_url.is_empty()).ok_or(BackupFault::NoBucket)?;
     let access = if status.is_standby { "read-only (standby)" } else { "read-write" };
     let copied = status.cluster_backup_at.map_or_else(|| "never".to_owned(), times::go_text);
     session
@@ -117,15 +114,7 @@ pub(super) fn read_target(url: String, args: BucketArgs) -> Result<BackupTarget,
     })
 }
 
-/// Returns the state of the backups, or `None` if the cluster is too old to have a bucket.
-pub(super) async fn status(client: &Client) -> Result<Option<ListVolumeBackupsResponse>, CliError> {
-    if cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level < VOLUMES_LEVEL {
-        return Ok(None);
-    }
-    list(client).await.map(Some).map_err(CliError::cluster)
-}
-
-async fn list(client: &Client) -> Result<ListVolumeBackupsResponse, Status> {
+pub(super) async fn list(client: &Client) -> Result<ListVolumeBackupsResponse, Status> {
     Ok(client.volume_backups().list_volume_backups(ListVolumeBackupsRequest::default()).await?.into_inner())
 }
 
@@ -180,7 +169,7 @@ pub(super) async fn restore(session: &Session, request: RestoreFromBucketRequest
 /// Runs `swarm backup resume`.
 pub(super) async fn resume(session: &Session, args: ResumeArgs) -> Result<(), CliError> {
     let client = session.client().await?;
-    let before = status(&client).await?.ok_or(BackupFault::BucketUnsupported)?;
+    let before = list(&client).await.map_err(CliError::cluster)?;
     let request = ResumeBackupsRequest { only_services: args.services };
     client.volume_backups().resume_backups(request).await.map_err(CliError::cluster)?;
     session.printer.line(if args.services { STANDBY } else { "The cluster has left standby." })?;

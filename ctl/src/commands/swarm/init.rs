@@ -1,8 +1,7 @@
 //! `swarm init`.
 
-use super::{Session, availability, instructions, unlock_key, update::check_feature_level};
+use super::{Session, availability, instructions, unlock_key};
 use crate::{args::swarm::InitArgs, error::CliError, spec};
-use docker_core::feature_level;
 use proto::{
     model::Problems,
     wire::{ClusterSpec, GetClusterRequest, InitRequest},
@@ -30,7 +29,7 @@ pub async fn run(session: &Session, mut args: InitArgs) -> Result<(), CliError> 
         listen_addr: args.member.listen_addr.unwrap_or_default(),
         data_path_addr: args.member.data_path_addr.unwrap_or_default(),
         availability: availability.into(),
-        spec: Some(spec.clone()),
+        spec: Some(spec),
         force_new_cluster: args.force_new_cluster,
         no_default_encryption: args.cluster.encryption.encrypt == Some(false),
     })?;
@@ -60,14 +59,6 @@ pub async fn run(session: &Session, mut args: InitArgs) -> Result<(), CliError> 
             Some(_) => "Container traffic between nodes is encrypted with WireGuard.",
             None => "Container traffic between nodes is not encrypted; 'shoal swarm update --encrypt' turns that on.",
         });
-    }
-    // An older daemon creates the cluster without the setting.
-    if spec.node_access == Some(true)
-        || spec.build_constraints.is_some()
-        || spec.log_retention.is_some()
-        || !feature_level::of_cluster(&spec).is_empty()
-    {
-        check_feature_level(&spec, cluster.feature_level)?;
     }
     Ok(())
 }

@@ -60,7 +60,7 @@ pub async fn run(session: &Session, args: JoinTokenArgs) -> Result<(), CliError>
     let addr = addrs.first().map_or("", String::as_str);
     session.printer.data(instructions(word, &token, addr))?;
     // The token is valid even if the node cannot be queried.
-    let info = session.client().await?.node().info(InfoRequest {}).await;
+    let info = session.client().await?.node().info(InfoRequest::default()).await;
     if info.is_ok_and(|info| advertises_foreign_address(info.get_ref(), addr)) {
         session.printer.warning(&format!(
             "this manager advertises {addr}, but none of its interfaces has that address. Unless NAT forwards it, set \

@@ -8,7 +8,7 @@ use proto::wire::{InfoRequest, UnlockRequest};
 /// machine could see.
 pub async fn run(session: &Session) -> Result<(), CliError> {
     let mut node = session.client().await?.node();
-    let info = node.info(InfoRequest {}).await.map_err(CliError::node)?.into_inner();
+    let info = node.info(InfoRequest::default()).await.map_err(CliError::node)?.into_inner();
     if ["active", "inactive"].contains(&info.state.as_str()) {
         return Err(CliError::NotHere("this node is not locked".into()));
     }

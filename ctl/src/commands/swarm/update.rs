@@ -10,13 +10,8 @@ use crate::{
     parse::alert_thresholds,
     spec,
 };
-use docker_core::feature_level;
 use proto::{
-    model::{
-        Problems,
-        cluster::{check_build_constraints, check_node_access},
-        log::LogRetention,
-    },
+    model::Problems,
     wire::{Cluster, ClusterSpec, GetClusterRequest, UpdateClusterRequest},
 };
 
@@ -44,7 +39,6 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
         let before = cluster_support::cluster(&client).await.map_err(CliError::cluster)?;
         is_switching = encrypt != before.encryption.is_some();
         let spec = wanted(&before);
-        check_feature_level(&spec, before.feature_level)?;
         if encrypt && is_switching {
             session.printer.note(&output::encryption::port_notice(&spec.data_path.unwrap_or_default()));
         }
@@ -98,24 +92,9 @@ pub async fn change(client: &Client, changed: impl Fn(&Cluster) -> ClusterSpec) 
         let cluster =
             control.get_cluster(GetClusterRequest {}).await.map_err(CliError::cluster)?.into_inner();
         let spec = changed(&cluster);
-        check_feature_level(&spec, cluster.feature_level)?;
         let request = UpdateClusterRequest { version: cluster.version, spec: Some(spec) };
         control.update_cluster(request).await.map_err(CliError::cluster)
     })
     .await?;
     Ok(())
-}
-
-/// Rejects settings that the cluster cannot store yet. A leader that predates them would ignore them silently.
-pub fn check_feature_level(spec: &ClusterSpec, feature_level: u32) -> Result<(), Problems> {
-    let mut problems = Problems::default();
-    problems.take("--node-access", check_node_access(spec.node_access.unwrap_or_default(), feature_level));
-    let constraints = spec.build_constraints.as_ref().map_or(0, |constraints| constraints.list.len());
-    problems.take("--build-constraint", check_build_constraints(constraints, feature_level));
-    let retention = spec.log_retention.map(LogRetention::from).unwrap_or_default();
-    problems.take("--log-retention", retention.check_level(feature_level));
-    if let Err(more) = feature_level::check(&feature_level::of_cluster(spec), feature_level) {
-        problems.0.extend(more.0);
-    }
-    problems.finish(())
 }

@@ -78,7 +78,7 @@ fn replication(data_dir: &Path) -> Check {
 /// Collects the cluster's ports, the addresses of this node and the managers and, on a manager, those of all nodes.
 async fn ask_daemon(session: &Session, membership: &mut Membership) -> Option<()> {
     let client = session.client().await.ok()?;
-    let info = client.node().info(InfoRequest {}).await.ok()?.into_inner();
+    let info = client.node().info(InfoRequest::default()).await.ok()?.into_inner();
     membership.port = info.advertise_addr.parse::<SocketAddr>().ok().map(|addr| addr.port());
     let reported = |port: u32| u16::try_from(port).ok().filter(|&port| port != 0);
     membership.data_path_port = reported(info.data_path_port);
@@ -92,7 +92,6 @@ async fn ask_daemon(session: &Session, membership: &mut Membership) -> Option<()
             membership.nodes.extend(node.status.and_then(|status| ip_of(&status.addr)));
             membership.nodes.extend(node.description.and_then(|other| ip_of(&other.data_path_addr)));
         }
-        // An older daemon reports no ports.
         let cluster = cluster_support::cluster(&client).await.ok()?;
         let port = docker_core::cluster::data_path_port(&cluster.spec.unwrap_or_default());
         membership.data_path_port = u16::try_from(port).ok();

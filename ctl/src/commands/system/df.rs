@@ -14,7 +14,6 @@ use crate::{
     },
 };
 use proto::wire::{GetDiskUsageRequest, ListBuildCacheRequest, ListImagesRequest, MeasureVolumesRequest};
-use tonic::{Code, Status};
 
 /// Shows the disk usage of the node, or of the manager that a context connects to.
 pub async fn run(session: &Session, args: DfArgs) -> Result<(), CliError> {
@@ -27,10 +26,6 @@ pub async fn run(session: &Session, args: DfArgs) -> Result<(), CliError> {
         Some(mut manager) => manager.get_disk_usage(GetDiskUsageRequest {}).await,
         None => client.node().get_disk_usage(GetDiskUsageRequest {}).await,
     };
-    let usage = usage.map_err(|status| match status.code() {
-        Code::Unimplemented => Status::unimplemented("this daemon cannot report its disk usage: upgrade it"),
-        _ => status,
-    });
     let usage = usage.map_err(CliError::node)?.into_inner();
     if client.is_context() {
         session.printer.note(

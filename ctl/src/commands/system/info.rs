@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// Shows what this node is.
 pub async fn run(session: &Session, args: InfoArgs) -> Result<(), CliError> {
     let client = session.client().await?;
-    let mut info = client.node().info(InfoRequest {}).await.map_err(CliError::node)?.into_inner();
+    let mut info = client.node().info(InfoRequest::default()).await.map_err(CliError::node)?.into_inner();
     let mut cluster = None;
     if info.state == "active" && info.role() == Role::Manager && info.error.is_empty() {
         match self::cluster(&client).await {

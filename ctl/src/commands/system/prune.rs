@@ -27,7 +27,6 @@ pub async fn run(session: &Session, args: PruneArgs) -> Result<(), CliError> {
         confirmation::ask(&session.printer, &confirmation::prune_question(&subjects(&args), &args.filters))?;
     }
     let client = session.client().await?;
-    client.require_engine("to use 'system prune'").await.map_err(CliError::node)?;
     let mut refusals = Refusals::default();
     let mut freed_bytes = container::prune::remove_stopped(session, &client, &filters, &mut refusals).await?;
     if network::prune::remove_unused(session, &client, &filters, &mut refusals).await? {

@@ -31,7 +31,7 @@ pub async fn run(session: &Session, args: VersionArgs) -> Result<(), CliError> {
 
 async fn server(session: &Session) -> Result<ServerVersion, CliError> {
     let mut node = session.client().await?.node();
-    let info = node.info(InfoRequest {}).await.map_err(CliError::node)?.into_inner();
+    let info = node.info(InfoRequest::default()).await.map_err(CliError::node)?.into_inner();
     let description = info.description.unwrap_or_default();
     Ok(ServerVersion {
         version: info.version,

@@ -1,8 +1,7 @@
 //! `user create`.
 
 use super::Session;
-use crate::{args::user::CreateArgs, commands::cluster_support, error::CliError};
-use docker_core::feature_level;
+use crate::{args::user::CreateArgs, error::CliError};
 use proto::{
     model::{Problems, UserRole},
     wire::{self, CreateUserRequest, UserSpec},
@@ -16,7 +15,6 @@ pub async fn run(session: &Session, args: CreateArgs) -> Result<(), CliError> {
     let spec = UserSpec { name: args.name, level: level.unwrap_or_default().into(), stacks: args.stacks };
     let request = CreateUserRequest { spec: Some(spec), lifetime_ms: args.expires.unwrap_or(0) };
     let client = session.client().await?;
-    cluster_support::require(&client, args.expires.map(|_| feature_level::TOKEN_EXPIRY).as_slice()).await?;
     let answer = client.access().create_user(request).await;
     let made = answer.map_err(CliError::cluster)?.into_inner();
     if args.quiet {

@@ -1,6 +1,6 @@
 //! Starts operations on volumes, shows their progress, and cancels them on Ctrl-C.
 
-use super::{overview, rejection};
+use super::overview;
 use crate::{
     args::service::WaitArgs,
     client::Client,
@@ -55,7 +55,7 @@ impl<'a> Operations<'a> {
         let (volume, node) = (volume.to_owned(), node.unwrap_or_default());
         let request = StartVolumeOperationRequest { volume, node, kind: Some(kind) };
         let started = self.client.volume_backups().start_volume_operation(request).await;
-        self.finish(started.map_err(rejection)?.into_inner()).await
+        self.finish(started.map_err(CliError::cluster)?.into_inner()).await
     }
 
     /// Follows an operation that has started, and returns it once it has succeeded.

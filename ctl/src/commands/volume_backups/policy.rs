@@ -1,6 +1,5 @@
 //! `volume update` and `swarm update --volume-backup`.
 
-use super::rejection;
 use crate::{
     args::volume_backups::UpdateArgs,
     client::Client,
@@ -35,7 +34,8 @@ pub async fn set(
     client: &Client,
     request: SetBackupPolicyRequest,
 ) -> Result<(), CliError> {
-    let response = client.volume_backups().set_backup_policy(request).await.map_err(rejection)?.into_inner();
+    let response =
+        client.volume_backups().set_backup_policy(request).await.map_err(CliError::cluster)?.into_inner();
     response.warnings.iter().for_each(|warning| session.printer.warning(warning));
     Ok(())
 }

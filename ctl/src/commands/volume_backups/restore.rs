@@ -1,10 +1,10 @@
 //! `volume restore`.
 
-use super::{operation::Operations, rejection};
+use super::operation::Operations;
 use crate::{
     args::volume_backups::RestoreArgs,
     commands::{
-        Session, cluster_support,
+        Session,
         image::{SaveError, save::check_output},
         project_delivery,
         volume_transfer::OutputFile,
@@ -12,7 +12,6 @@ use crate::{
     error::CliError,
     output::volume_operations::snapshot_with_age,
 };
-use docker_core::feature_level::{RESTORE_ANY_NODE, RESTORE_STACK, RESTORE_UNDO};
 use proto::wire::{
     VolumeSnapshotSelector,
     start_volume_operation_request::{Kind, Restore},
@@ -31,15 +30,10 @@ pub async fn run(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
         return download(session, selector, (path != Path::new("-")).then_some(path)).await;
     }
     let new_name = args.new_name.clone().unwrap_or_default();
-    let options =
-        [(args.undo, RESTORE_UNDO), (args.stack.is_some(), RESTORE_STACK), (args.any_node, RESTORE_ANY_NODE)];
-    let options =
-        Vec::from_iter(options.into_iter().filter_map(|(is_used, option)| is_used.then_some(option)));
     let (to_node, stack) = (args.node.unwrap_or_default(), args.stack.unwrap_or_default());
     let restore =
         Restore { snapshot, new_name, to_node, stack, undo: args.undo, may_leave_node: args.any_node };
     let mut operations = Operations::connect(session).await?;
-    cluster_support::require(&operations.client, &options).await?;
     let restored = operations.run(&args.name, args.from, Kind::Restore(restore)).await?;
     let restored_data =
         if args.undo { "the replaced data".to_owned() } else { format!("snapshot {}", restored.snapshot) };
@@ -65,7 +59,7 @@ async fn download(
         })
     };
     let mut backups = session.client().await?.volume_backups();
-    let mut chunks = backups.read_volume_snapshot(selector).await.map_err(rejection)?.into_inner();
+    let mut chunks = backups.read_volume_snapshot(selector).await.map_err(CliError::cluster)?.into_inner();
     let mut output = path.map(OutputFile::create).transpose().map_err(failed)?;
     let is_temporary = output.as_ref().is_some_and(OutputFile::is_temporary);
     let receive = async {

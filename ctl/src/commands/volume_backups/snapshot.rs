@@ -1,6 +1,6 @@
 //! `volume snapshot`.
 
-use super::{operation::Operations, rejection};
+use super::operation::Operations;
 use crate::{
     args::volume_backups::{CreateArgs, LsArgs, RmArgs, SnapshotCommand, SnapshotVolume},
     commands::Session,
@@ -50,7 +50,7 @@ async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
         ..Default::default()
     };
     let mut backups = session.client().await?.volume_backups();
-    let listed = backups.list_volume_backups(request).await.map_err(rejection)?.into_inner();
+    let listed = backups.list_volume_backups(request).await.map_err(CliError::cluster)?.into_inner();
     let format = listing::Format::choose(&LISTING, args.format.as_deref(), args.quiet);
     Ok(session.printer.data(listing::render(&LISTING, &format, rows(&listed))?)?)
 }

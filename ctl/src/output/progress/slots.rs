@@ -2,7 +2,6 @@
 
 use crate::output::{services, tasks};
 use proto::{
-    legacy_errors::wire_task_reason,
     model::TaskReason,
     wire::{
         DesiredState, RolloutStatus, Service, ServiceView, Task, TaskState,
@@ -102,7 +101,7 @@ fn before(newest: &Task, tasks: &[&Task]) -> String {
 
 /// Returns the progress of a pull without the image name, whose digest would push the rest past the end of the line.
 fn pull(task: &Task, service: &Service) -> Option<String> {
-    if wire_task_reason(task.status.as_ref()?) != Some(TaskReason::PullingImage) {
+    if Option::from(task.status.as_ref()?.reason()) != Some(TaskReason::PullingImage) {
         return None;
     }
     // A view may omit the specs of its tasks.

@@ -167,7 +167,7 @@ impl Survey {
             Local::Missing => !must_exist,
             Local::Empty | Local::Directory | Local::File => true,
         };
-        self.cluster.is_supported && is_portable
+        is_portable
     }
 
     /// Whether enough of the nodes on which the service can run have the source.
@@ -215,8 +215,7 @@ impl Survey {
     /// Whether a host path is known to be missing or empty on every node.
     pub(super) fn is_empty_on_nodes(&self, source: &str) -> bool {
         let cluster = &self.cluster;
-        cluster.is_supported
-            && cluster.has_host_access
+        cluster.has_host_access
             && cluster.failures.is_empty()
             && !self.has_contents(source)
             && self.nodes_with_data(source).is_empty()

@@ -206,10 +206,9 @@ impl Planner<'_> {
         if self.lacks_untracked(at, volume, packed.as_ref().ok(), stale.is_some())
             && let Some((node, _)) = stale
         {
-            let (subject, remedy) = match (self.plan.sent.contains_key(volume), cluster.delivers_files) {
-                (true, _) => ("has untracked files that are", "add those that are code to Git"),
-                (false, true) => ("is", "add the files that are code to Git"),
-                (false, false) => ("is", "upgrade all nodes, add the files that are code to Git"),
+            let (subject, remedy) = match self.plan.sent.contains_key(volume) {
+                true => ("has untracked files that are", "add those that are code to Git"),
+                false => ("is", "add the files that are code to Git"),
             };
             let message = format!(
                 "{subject} not updated on node {node}, because volume {volume} holds data there: {remedy}, and \
@@ -282,9 +281,6 @@ impl Planner<'_> {
             Location::Bind(_) if *source != mount.mount.source => {
                 format!("stays a bind mount of {source}, where it was deployed: change its contents on the node, \
                      or move them to the new path there")
-            }
-            Location::Bind(_) if is_new && !survey.cluster.is_supported => {
-                "must exist on the nodes: upgrade all of them to send it with the stack".to_owned()
             }
             Location::Bind(_) if survey.is_empty_on_nodes(source) => match mount.local {
                 Local::Unportable => {

@@ -55,7 +55,7 @@ impl Planner<'_> {
     fn send_copy(&mut self, at: &At<String>, source: &str) {
         let (survey, directory) = (self.survey, &self.survey.checkout.directory);
         let (deployed, local) = (survey.deployed_sent(source), Local::of(directory, at));
-        if deployed.is_none() && !(survey.cluster.delivers_files && local.has_contents()) {
+        if deployed.is_none() && !local.has_contents() {
             return;
         }
         if matches!(local, Local::Missing | Local::Unportable) {
@@ -107,10 +107,8 @@ impl Planner<'_> {
             self.keep_sent(source);
             return false;
         }
-        let is_wanted = |files: &BTreeSet<PathBuf>| {
-            (survey.cluster.delivers_files && !files.is_empty())
-                || (deployed.is_some() && local != Local::File)
-        };
+        let is_wanted =
+            |files: &BTreeSet<PathBuf>| !files.is_empty() || (deployed.is_some() && local != Local::File);
         let Some(files) = survey.tracked_below(at).filter(is_wanted) else { return false };
         let holders = survey.nodes_with_data(source);
         let archive = match self.pack_tracked(at, files, is_bind) {
@@ -254,7 +252,7 @@ impl Survey {
         let deployed = self.deployed.iter().filter(|it| it.name == mount.service.name);
         let has_it = deployed.flat_map(mounts_of).any(|it| it.target == target);
         let may_add = self.deployed_mount(mount).is_none() || self.deployed_sent(&source).is_some();
-        is_separable && (has_it || (self.cluster.delivers_files && may_add))
+        is_separable && (has_it || may_add)
     }
 
     /// Returns a writable path that some service sees only through a read-only parent. A copy would hide its data.

@@ -50,8 +50,7 @@ impl Fixture {
             ..Default::default()
         };
         let nodes = vec![node("a"), node("b")];
-        let cluster =
-            InspectProjectResponse { is_supported: true, has_host_access: true, nodes, ..Default::default() };
+        let cluster = InspectProjectResponse { has_host_access: true, nodes, ..Default::default() };
         Self {
             dir: checkout(),
             cluster,
@@ -62,11 +61,15 @@ impl Fixture {
         }
     }
 
-    /// Returns a fixture at feature level 14, whose checkout tracks `site/page`.
+    /// Returns a fixture whose checkout tracks `site/page`.
     fn in_git() -> Self {
-        let mut fixture = Self { tracked: Some(&["site/page"]), ..Self::new() };
-        fixture.cluster.delivers_files = true;
-        fixture
+        Self { tracked: Some(&["site/page"]), ..Self::new() }
+    }
+
+    /// Records a service whose project paths are plain bind mounts, as versions before 0.4 deployed them. Returns its mounts.
+    fn deploy_as_binds(&mut self, keys: &str) -> Vec<Mount> {
+        self.deployed = self.convert(keys).2.services.into_iter().filter_map(|it| it.spec).collect();
+        mounts_of(&self.deployed[0]).to_vec()
     }
 
     fn sent(&self, source: &str) -> SentPath {
@@ -88,8 +91,7 @@ impl Fixture {
         path
     }
 
-    /// Deploys a service with these keys, and returns its mounts.
-    fn deploy(&mut self, keys: &str) -> (Vec<Mount>, Plan) {
+    fn convert(&self, keys: &str) -> (Checkout, compose::model::Project, proto::wire::StackSpec) {
         let (file, report) = (self.path("compose.yaml"), Report::default());
         fs::write(&file, format!("services: {{web: {{image: app, {keys}}}}}")).unwrap();
         let checkout =
@@ -103,7 +105,13 @@ impl Fixture {
             keeps_variables: false,
         };
         let project = compose::read(&source, &[], &report).unwrap().project;
-        let mut spec = stack_spec(&project, "shop", &report);
+        let spec = stack_spec(&project, "shop", &report);
+        (checkout, project, spec)
+    }
+
+    /// Deploys a service with these keys, and returns its mounts.
+    fn deploy(&mut self, keys: &str) -> (Vec<Mount>, Plan) {
+        let (checkout, project, mut spec) = self.convert(keys);
         let mounts = find(&spec, &project, &checkout.directory);
         let (deployed, cluster) = (self.deployed.clone(), self.cluster.clone());
         let tracked = self.tracked.map(|files| files.iter().map(std::path::PathBuf::from).collect());
@@ -189,9 +197,7 @@ fn data_keeps_its_location_after_a_removal_from_another_checkout_and_read_only()
 fn a_bind_from_before_the_upgrade_stays() {
     for keys in [READ_ONLY, WRITABLE] {
         let mut fixture = Fixture::new();
-        fixture.cluster.is_supported = false;
-        let before = fixture.deploy(keys).0;
-        (fixture.cluster.is_supported, fixture.cluster.paths) = (true, Default::default());
+        let before = fixture.deploy_as_binds(keys);
         let (after, plan) = fixture.deploy(keys);
         assert_eq!((&after, after[0].kind()), (&before, Kind::Bind));
         assert!(warns(&plan, "missing or empty on every node"));
@@ -374,10 +380,8 @@ fn a_bound_parent_of_a_writable_path_is_sent_unless_that_would_replace_tasks() {
     {
         let (mut fixture, keys) = (Fixture::in_git(), format!("volumes: ['.:/app:ro', './site:{target}']"));
         let (root, site) = (fixture.provide("."), fixture.provide("site"));
-        fixture.cluster.delivers_files = is_new;
-        let before = fixture.deploy(&keys).0;
+        let before = if is_new { fixture.deploy(&keys).0 } else { fixture.deploy_as_binds(&keys) };
         assert_eq!((before.len(), &before[count - 1].source), (count, &site));
-        fixture.cluster.delivers_files = true;
         assert_eq!(fixture.deploy(&keys).0, before);
         assert_eq!(parse(fixture.deployed[0].labels.get(SENT_LABEL)).contains_key(&root), is_sent);
     }

@@ -19,7 +19,7 @@ use tokio::{
     sync::{Notify, watch},
     time::{sleep, timeout},
 };
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// Longer than the leader waits for nodes, so that a partial result arrives.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -36,9 +36,6 @@ pub async fn poll(visit: &Visit, range: Range, load: &watch::Sender<Load>, chang
         let failed = |cause: &str| Load { error: Some(cause.to_owned()), ..Load::default() };
         let fetched = match timeout(TIMEOUT, fetch(visit, range).boxed()).await {
             Ok(Ok(fetched)) => fetched,
-            Ok(Err(error)) if error.code() == Code::Unimplemented => {
-                failed("the managers are too old to record it; upgrade them")
-            }
             Ok(Err(error)) => failed(api::describe(&error)),
             Err(_) => failed("the cluster does not respond"),
         };

@@ -1,6 +1,5 @@
 //! Cleans, batches and renders log lines, and tracks the position in a log.
 
-use crate::params::Filter;
 use docker_core::times::{rfc3339_millis, rfc3339_nanos};
 use maud::{Markup, html};
 use proto::{
@@ -13,8 +12,6 @@ use std::collections::HashMap;
 pub const LINES_SHOWN: usize = 2000;
 /// The characters of a line that a page shows.
 const LINE_CHARS_MAX: usize = 4000;
-/// The overlap with which a log is resumed, which covers clock skew between nodes.
-const OVERLAP_MS: i64 = 10_000;
 const NANOS_PER_MILLI: i64 = 1_000_000;
 const TASK_COLORS: usize = 6;
 
@@ -63,8 +60,8 @@ impl Line {
     }
 }
 
-/// Returns the lines of a chunk that contain all words in any case, and its warning.
-pub fn of_chunk(chunk: &LogChunk, task: &str, words: &str, now_ms: i64) -> Vec<Line> {
+/// Returns the lines of a chunk , and its warning.
+pub fn of_chunk(chunk: &LogChunk, task: &str, now_ms: i64) -> Vec<Line> {
     let line =
         |at_ns, source, text: &str| Line { at_ns, task: task.to_owned(), source, text: printable(text) };
     let lines = chunk.lines.iter().map(|raw| {
@@ -74,9 +71,7 @@ pub fn of_chunk(chunk: &LogChunk, task: &str, words: &str, now_ms: i64) -> Vec<L
     let warning = (!chunk.warning.is_empty()).then(|| {
         line(now_ms.saturating_mul(NANOS_PER_MILLI), "warning", &format!("warning: {}", chunk.warning))
     });
-    let filter = Filter::new(words);
-    let matches = |line: &Line| filter.is_empty() || filter.matches(&line.text);
-    lines.filter(matches).chain(warning).collect()
+    lines.chain(warning).collect()
 }
 
 /// Removes the line ending and CSI sequences such as colors, and replaces other control characters.
@@ -119,26 +114,13 @@ impl Batch {
 #[derive(Default)]
 pub struct Cursor {
     pub newest_ns: HashMap<String, i64>,
-    resumed_ns: HashMap<String, i64>,
     warnings: HashMap<String, String>,
 }
 
 impl Cursor {
-    /// Starts a stream. Returns the time in milliseconds at which a `Logs` stream continues.
-    pub fn resume(&mut self) -> Option<i64> {
-        self.resumed_ns.clone_from(&self.newest_ns);
-        // A task with a warning may be far behind the others, because its node was disconnected.
-        let behind = self.warnings.keys().filter_map(|task| self.newest_ns.get(task));
-        let oldest_ns = behind.chain(self.newest_ns.values().max()).min();
-        oldest_ns.map(|at_ns| at_ns / NANOS_PER_MILLI - OVERLAP_MS)
-    }
-
-    /// Records a chunk, and returns the part that is new.
+    /// Records a chunk, and returns it without a repeated warning.
     pub fn advance(&mut self, mut chunk: LogChunk) -> LogChunk {
         let id = &chunk.task_id;
-        if let Some(resumed) = self.resumed_ns.get(id) {
-            chunk.lines.retain(|line| line.at_ns > *resumed);
-        }
         if let Some(newest) = chunk.lines.iter().map(|line| line.at_ns).max() {
             self.newest_ns.insert(id.clone(), newest);
             self.warnings.remove(id);
@@ -164,32 +146,18 @@ mod tests {
     }
 
     #[test]
-    fn a_resumed_log_repeats_no_line() {
-        let mut cursor = Cursor::default();
+    fn a_cursor_keeps_the_newest_time_and_drops_a_repeated_warning() {
+        let (mut cursor, lost) =
+            (Cursor::default(), LogChunk { warning: "lost".into(), ..Default::default() });
         cursor.advance(chunk(0..3));
-        cursor.resume();
-        assert_eq!(cursor.advance(chunk(1..5)), chunk(3..5));
-    }
-
-    #[test]
-    fn a_log_resumes_at_the_last_line_of_a_disconnected_task() {
-        let at = |task: &str, at_ms: i64| {
-            let at_ns = at_ms * NANOS_PER_MILLI;
-            LogChunk { task_id: task.into(), ..chunk(at_ns..at_ns + 1) }
-        };
-        let mut cursor = Cursor::default();
-        cursor.advance(at("lost", 100_000));
-        cursor.advance(LogChunk { task_id: "lost".into(), warning: "lost".into(), ..Default::default() });
-        cursor.advance(at("live", 900_000));
-        assert_eq!(cursor.resume(), Some(100_000 - OVERLAP_MS));
-        cursor.advance(at("lost", 200_000));
-        assert_eq!(cursor.resume(), Some(900_000 - OVERLAP_MS));
+        assert_eq!([(); 2].map(|()| cursor.advance(lost.clone()).warning), ["lost", ""]);
+        assert_eq!(cursor.newest_ns[""], 2);
     }
 
     #[test]
     fn a_flood_of_markup_is_bounded_and_stays_text() {
         let mut batch = Batch::default();
-        batch.extend(of_chunk(&chunk(0..5000), "web.1", "", 0));
+        batch.extend(of_chunk(&chunk(0..5000), "web.1", 0));
         assert_eq!(batch.take().unwrap().0.matches("&lt;script&gt;").count(), LINES_SHOWN);
         assert!(batch.take().is_none());
     }

@@ -14,7 +14,6 @@ use crate::{
     now_ms,
     params::Params,
 };
-use docker_core::log_order::LogOrder;
 use futures::stream;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -60,14 +59,9 @@ pub(super) async fn follow(session: &Session, target: LogTarget, params: &Params
 impl Viewer {
     async fn relay(&mut self, session: &Session, query: &LogQuery, browser: &Browser) -> Result<(), Status> {
         let (api, _) = session.connect().await?;
-        let mut reader = Reader::open(api, query, Some(&mut self.cursor)).await?;
+        let mut reader = Reader::open(api, query, Some(&self.cursor)).await?;
         self.summary =
             Summary { lines: self.summary.lines, is_searching: reader.is_searching, ..Default::default() };
-        if !reader.is_search() {
-            self.summary
-                .gaps
-                .insert("the managers are too old to search removed tasks: upgrade them".to_owned());
-        }
         loop {
             let due = Instant::now() + UPDATE_GAP;
             while Instant::now() < due
@@ -80,7 +74,7 @@ impl Viewer {
                     self.summary.gaps.insert(chunk.warning);
                     continue;
                 }
-                let mut lines = reader.lines(self.cursor.advance(chunk)).await;
+                let mut lines = reader.lines(&self.cursor.advance(chunk));
                 if matches!(query.target, LogTarget::Requests(_)) {
                     lines.iter_mut().for_each(Line::summarize_request);
                 }
@@ -109,19 +103,11 @@ pub async fn download(session: &Session, target: LogTarget, params: &Params) -> 
     let mut reader = Reader::open(api, &query, None).await?;
     // An unknown service fails only here, which must precede the HTTP status.
     let first = reader.next_chunk().await?;
-    let order = LogOrder::new(reader.is_search());
-    let text = stream::try_unfold(Some((reader, order, first)), |state| async move {
-        let Some((mut reader, mut order, next)) = state else { return Ok(None) };
-        let (chunks, has_more) = match next {
-            Some(chunk) => (order.add(chunk), true),
-            None => (order.rest(), false),
-        };
-        let mut text = String::new();
-        for chunk in chunks {
-            text.extend(reader.lines(chunk).await.iter().map(Line::to_text));
-        }
-        let next = if has_more { reader.next_chunk().await? } else { None };
-        Ok::<_, Status>(Some((text, has_more.then_some((reader, order, next)))))
+    let text = stream::try_unfold((reader, first), |(mut reader, chunk)| async move {
+        let Some(chunk) = chunk else { return Ok(None) };
+        let text: String = reader.lines(&chunk).iter().map(Line::to_text).collect();
+        let next = reader.next_chunk().await?;
+        Ok::<_, Status>(Some((text, (reader, next))))
     });
     Ok(Response::stream(TEXT, text).header("content-disposition", "attachment"))
 }

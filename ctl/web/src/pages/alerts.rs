@@ -14,7 +14,7 @@ use docker_core::times::in_words;
 use maud::{Markup, html};
 use proto::wire::{Alert, AlertChannel, AlertSilence, ListAlertsRequest, ListAlertsResponse};
 use std::time::Duration;
-use tonic::{Code, Status};
+use tonic::Status;
 
 const LIST: List<5> = List {
     noun: "alerts",
@@ -24,12 +24,7 @@ const LIST: List<5> = List {
 const CREATE_CHANNEL: &str = "shoal alert channel create --type slack --url-stdin ops";
 
 pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
-    let body = match api.list_alerts(ListAlertsRequest {}).await {
-        Err(error) if matches!(error.code(), Code::Unimplemented | Code::FailedPrecondition) => {
-            ui::notice(Tone::Warning, "The managers are too old for alerts: upgrade all of them.")
-        }
-        listed => view(cx, listed?),
-    };
+    let body = view(cx, api.list_alerts(ListAlertsRequest {}).await?);
     Ok(html! { (cx.heading("Lasting problems, now and in the past.", ui::nothing())) (body) })
 }
 

@@ -12,7 +12,7 @@ use crate::{
 use maud::{Markup, html};
 use proto::wire::{EditStackRequest, EditStackResponse, StackSource};
 use std::collections::HashMap;
-use tonic::{Code, Status};
+use tonic::Status;
 
 const EXAMPLE: &str = "services:\n  web:\n    image: nginx\n    ports:\n      - 8080:80";
 /// Starts the name of the checkbox that removes a variable.
@@ -124,23 +124,13 @@ pub fn authorize(caller: &Caller) -> Result<(), Status> {
 pub async fn preview(api: &Api, form: &Params) -> Result<Response, Status> {
     let request = request(form, true)?;
     let prune = request.prune;
-    Ok(Response::html(plan(&api.edit_stack(request).await.map_err(explain)?, prune)))
+    Ok(Response::html(plan(&api.edit_stack(request).await?, prune)))
 }
 
 pub async fn apply(api: &Api, form: &Params) -> Result<Response, Status> {
-    let response = api.edit_stack(request(form, false)?).await.map_err(explain)?;
+    let response = api.edit_stack(request(form, false)?).await?;
     let page = if response.release > 0 { Page::Stack } else { Page::StackSource };
     Ok(Response::navigate(&page(response.stack).url()))
-}
-
-/// Explains the error of managers that lack the RPCs for sources.
-pub(super) fn explain(error: Status) -> Status {
-    match error.code() {
-        Code::Unimplemented => {
-            Status::failed_precondition("the managers are older than this dashboard: upgrade them first")
-        }
-        _ => error,
-    }
 }
 
 /// Parses the form's variables.

@@ -77,6 +77,6 @@ pub async fn submit(api: &Api, form: &Params) -> Result<Response, Status> {
         force: !form.get("force").is_empty(),
         ..Default::default()
     };
-    let source = api.follow_stack(request).await.map_err(deploy::explain)?;
+    let source = api.follow_stack(request).await?;
     Ok(Response::navigate(&Page::StackSource(source.stack).url()))
 }

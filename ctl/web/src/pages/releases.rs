@@ -9,16 +9,11 @@ use docker_core::words;
 use maud::{Markup, html};
 use proto::wire::{ListReleasesRequest, Release, ServiceSpec, release::State};
 use std::collections::{BTreeMap, BTreeSet};
-use tonic::{Code, Status};
+use tonic::Status;
 
-/// Lists a stack's releases, the oldest first. A cluster below feature level 13 has none.
+/// Lists a stack's releases, the oldest first.
 pub async fn list(api: &Api, stack: &str) -> Result<Vec<Release>, Status> {
-    match api.list_releases(ListReleasesRequest { stack: stack.to_owned(), with_specs: true }).await {
-        Err(error) if matches!(error.code(), Code::Unimplemented | Code::FailedPrecondition) => {
-            Ok(Vec::new())
-        }
-        listed => Ok(listed?.releases),
-    }
+    Ok(api.list_releases(ListReleasesRequest { stack: stack.to_owned(), with_specs: true }).await?.releases)
 }
 
 pub fn section(cx: &Context, stack: &str, releases: &[Release]) -> Markup {

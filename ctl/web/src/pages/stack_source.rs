@@ -15,10 +15,10 @@ use proto::{
 };
 use tonic::{Code, Status};
 
-/// Fetches a source. Returns `None` if the stack is unknown, or the managers are older.
+/// Fetches a source. Returns `None` if the stack is unknown.
 pub async fn get(api: &Api, stack: &str) -> Result<Option<StackSource>, Status> {
     match api.get_stack_source(GetStackSourceRequest { stack: stack.to_owned(), first_run: 0 }).await {
-        Err(error) if matches!(error.code(), Code::NotFound | Code::Unimplemented) => Ok(None),
+        Err(error) if error.code() == Code::NotFound => Ok(None),
         found => found.map(Some),
     }
 }

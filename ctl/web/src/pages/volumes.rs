@@ -13,7 +13,7 @@ use proto::wire::{
     ClusterVolume, ListClusterVolumesRequest, ListVolumeBackupsRequest, ListVolumeBackupsResponse,
     ReplicatedVolume, VolumeBackupStatus, cluster_volume, replicated_volume::State,
 };
-use tonic::{Code, Status};
+use tonic::Status;
 
 const LIST: List<8> = List {
     noun: "volumes",
@@ -43,14 +43,7 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
 
 /// Lists the backups of a stack, or all for an empty name.
 pub async fn backups(api: &Api, stack: &str) -> Result<ListVolumeBackupsResponse, Status> {
-    match api
-        .list_volume_backups(ListVolumeBackupsRequest { stack: stack.to_owned(), ..Default::default() })
-        .await
-    {
-        // Older managers have no backups.
-        Err(error) if error.code() == Code::Unimplemented => Ok(Default::default()),
-        backups => backups,
-    }
+    api.list_volume_backups(ListVolumeBackupsRequest { stack: stack.to_owned(), ..Default::default() }).await
 }
 
 fn backup_of<'a>(

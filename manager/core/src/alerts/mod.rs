@@ -27,16 +27,11 @@ pub use timing::Timing;
 pub use tracker::Tracker;
 
 use crate::state::{Change, State, Transaction, records::alerts::AlertChange};
-use proto::model::cluster::VOLUMES_LEVEL;
 use sha2::{Digest, Sha256};
 
 /// Returns whether alerts are recorded and sent. A cluster in standby is a copy of one that may still be running.
 pub fn is_active(state: &State) -> bool {
-    is_supported(state) && !state.backups().is_standby
-}
-
-fn is_supported(state: &State) -> bool {
-    state.cluster().is_some_and(|cluster| cluster.feature_level >= VOLUMES_LEVEL)
+    !state.backups().is_standby
 }
 
 /// Returns a transaction that is stale if the alerts have changed since `state`.

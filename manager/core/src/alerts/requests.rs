@@ -1,6 +1,5 @@
 //! Validates changes to channels and thresholds.
 
-use super::is_supported;
 use crate::state::{
     State,
     records::alerts::{AlertChange, Channel, Thresholds},
@@ -19,9 +18,6 @@ const CHANNELS_MAX: usize = 32;
 /// A rejected request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AlertError {
-    /// The cluster's feature level is too low.
-    #[error("alerts need Shoal 0.3 or later on every manager: upgrade all managers first")]
-    Unsupported,
     /// The cluster is a restored copy.
     #[error(
         "a cluster in standby sends no alerts: if it replaces the original, run `shoal swarm backup resume`"
@@ -58,13 +54,8 @@ pub enum AlertError {
     LimitedUser,
 }
 
-pub(super) fn require_support(state: &State) -> Result<(), AlertError> {
-    if is_supported(state) { Ok(()) } else { Err(AlertError::Unsupported) }
-}
-
 /// Adds a channel.
 pub fn create_channel(state: &State, spec: &ChannelSpec) -> Result<Vec<AlertChange>, AlertError> {
-    require_support(state)?;
     let channels = &state.alerts().channels;
     if channels.contains_key(&spec.name) {
         return Err(AlertError::ChannelExists(spec.name.clone()));
@@ -89,7 +80,6 @@ pub fn thresholds(state: &State) -> wire::AlertThresholds {
 
 /// Changes the thresholds that are not zero in the request.
 pub fn set_thresholds(state: &State, new: wire::AlertThresholds) -> Result<Vec<AlertChange>, AlertError> {
-    require_support(state)?;
     if let Some(percent) = [new.disk, new.memory, new.cpu, new.errors].into_iter().find(|it| *it > 100) {
         return Err(AlertError::Threshold(percent));
     }

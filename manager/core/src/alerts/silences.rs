@@ -1,6 +1,6 @@
 //! Who may silence what, and which alerts a silence matches.
 
-use super::{AlertError, listing::is_within, requests::require_support};
+use super::{AlertError, listing::is_within};
 use crate::{
     queries::ownership::is_own_volume,
     state::{
@@ -23,7 +23,6 @@ pub fn silence(
     until: Timestamp,
     now: Timestamp,
 ) -> Result<Vec<AlertChange>, AlertError> {
-    require_support(state)?;
     let stacks = user.map(User::stack_patterns).unwrap_or_default();
     let active = state.alerts().silences.iter().filter(|it| it.until > now).cloned();
     let (replaced, mut kept): (Vec<_>, Vec<_>) =

@@ -345,14 +345,10 @@ fn a_restart_at_any_moment_neither_repeats_nor_loses_a_quorum_message() {
 }
 
 #[test]
-fn nothing_is_recorded_in_standby_or_with_older_managers() {
-    let (mut standby, mut mixed) = (TestHarness::new(), TestHarness::new());
-    standby.change(Change::ChangeBackups(vec![BackupChange::SetStandby(true)]));
-    mixed.edit_cluster(|cluster| cluster.feature_level = VOLUMES_LEVEL - 1);
-    assert_eq!(create_channel(&mixed.state, &channel("ops", &[])), Err(AlertError::Unsupported));
-    for harness in [standby, mixed] {
-        assert!(Tracker::new(TIMING).evaluate(&harness.state, &[failed_job(1)], harness.now).is_empty());
-    }
+fn nothing_is_recorded_in_standby() {
+    let mut harness = TestHarness::new();
+    harness.change(Change::ChangeBackups(vec![BackupChange::SetStandby(true)]));
+    assert!(Tracker::new(TIMING).evaluate(&harness.state, &[failed_job(1)], harness.now).is_empty());
 }
 
 #[test]

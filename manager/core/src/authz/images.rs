@@ -41,8 +41,7 @@ pub struct RegistryCheck {
 /// published from a manager has no registry and no owner. Other rules cover internal names, IDs and invalid references.
 pub fn registry_check(user: &User, state: &State, requested: &RequestedImage) -> Option<RegistryCheck> {
     let image = requested.image.as_str();
-    // Without a catalog, an image that was loaded on each node cannot be distinguished from an external one.
-    if user.stacks.is_empty() || !access::is_enabled(state) {
+    if user.stacks.is_empty() {
         return None;
     }
     let is_published =

@@ -4,14 +4,10 @@
 
 use super::granted;
 use crate::state::State;
-use proto::model::{ServiceScope, ServiceSpec, StackPatterns, TasksOf, User, cluster::SCOPES_LEVEL};
+use proto::model::{ServiceSpec, StackPatterns, TasksOf, User};
 
 /// Replaces the scope of a requested spec. A `user` of `None` is root.
 pub fn set_scope(state: &State, spec: &mut ServiceSpec, user: Option<&User>) {
-    if state.cluster().is_none_or(|cluster| cluster.feature_level < SCOPES_LEVEL) {
-        spec.scope = ServiceScope::default();
-        return;
-    }
     let stacks = StackPatterns(user.map(User::stack_patterns).unwrap_or_default());
     let current = state.service_named(&spec.name).map(|service| &*service.spec);
     let mut scope = current.map(|it| it.scope.clone()).unwrap_or_default();

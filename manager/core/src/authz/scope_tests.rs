@@ -141,14 +141,11 @@ fn a_priority_keeps_the_reach_of_the_user_who_set_it() {
 }
 
 #[test]
-fn a_request_cannot_choose_its_scope_and_older_managers_store_none() {
-    let (mut harness, mut spec) = (cluster(), large("pr-1_db", 5).build());
+fn a_request_cannot_choose_its_scope() {
+    let (harness, mut spec) = (cluster(), large("pr-1_db", 5).build());
     spec.scope.outside_priority = 5;
     set_scope(&harness.state, &mut spec, Some(&previews()));
     assert_eq!(spec.cluster_priority(), 0);
-    harness.edit_cluster(|cluster| cluster.feature_level = 13);
-    set_scope(&harness.state, &mut spec, Some(&previews()));
-    assert!(spec.scope.is_unrestricted());
 }
 
 #[test]

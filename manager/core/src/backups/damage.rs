@@ -8,10 +8,7 @@ use crate::state::{
     State,
     records::backups::{BackupSet, Location, Replacement},
 };
-use proto::{
-    model::{Timestamp, cluster::STORAGE_LEVEL},
-    wire::ResticSnapshot,
-};
+use proto::{model::Timestamp, wire::ResticSnapshot};
 use std::time::Duration;
 
 /// How long a replaced repository stays. Backups of the cluster state from before the replacement still name it.
@@ -20,7 +17,7 @@ pub(super) const REPLACED_KEPT: Duration = DAY.saturating_mul(7);
 /// Returns the damaged repositories that can be replaced now.
 pub fn replaceable(state: &State, set: &BackupSet) -> Vec<Location> {
     let mut locations = maintainable(state, set);
-    locations.retain(|&it| set.is_damaged(it) && state.has_level(STORAGE_LEVEL));
+    locations.retain(|&it| set.is_damaged(it));
     locations
 }
 

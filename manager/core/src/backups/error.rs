@@ -8,8 +8,6 @@ use proto::model::{Name, volume_backup::BackupPolicyError};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs)] // Each variant's message documents it.
 pub enum BackupError {
-    #[error("the cluster does not support volume backups and moves yet: upgrade all managers")]
-    Unsupported,
     #[error("{0}")]
     Invalid(&'static str),
     #[error(
@@ -30,8 +28,6 @@ pub enum BackupError {
     HostDenied(String),
     #[error("host path {path} is part of {root}, which its stack also writes to: use that name")]
     Nested { path: String, root: String },
-    #[error("node {0} cannot copy host directories: upgrade it and all managers, and finalize the upgrade")]
-    NoHostDirectories(String),
     #[error(
         "service {service} reads {path} through {parent}, which would stay behind: mount the parent writable, so that both move, or mount its parts separately"
     )]
@@ -74,8 +70,6 @@ pub enum BackupError {
         "the snapshots of a removed volume reserve the name {0}: pass their owner with --stack, or remove them with `shoal volume snapshot rm --all {0}`"
     )]
     NameReserved(String),
-    #[error("node {0} cannot undo a restore: upgrade it and all managers, and finalize the upgrade")]
-    NoUndo(String),
     #[error(
         "volume {0} has no restore to undo: its node has no `.replaced-TIME` copy of it; see `shoal volume ls --cluster`"
     )]
@@ -94,8 +88,6 @@ pub enum BackupError {
         "node {0} is down or was removed: retry when it is ready, or restore a snapshot with `shoal volume restore --node NODE`"
     )]
     NodeDown(String),
-    #[error("node {0} does not support volume backups and moves: upgrade it")]
-    OldNode(String),
     #[error("no other node can take volume {0}: add or activate one")]
     NoTarget(String),
     #[error("service {service} cannot run on node {node}: {why}")]
@@ -139,12 +131,6 @@ pub enum BackupError {
         "several services write to volume {0}: set `service` in its backup policy to the one that runs the commands"
     )]
     SeveralWriters(String),
-    #[error(
-        "stacks cannot be snapshotted or restored yet: upgrade all managers, and finalize the upgrade; or use `shoal volume snapshot` and `restore`"
-    )]
-    NoStackOperations,
-    #[error("node {0} cannot take part in the snapshot or restore of a stack: upgrade it")]
-    OldStackNode(String),
     #[error("stack {0} is outside your stacks")]
     StackDenied(String),
     #[error("stack {0} was not found: list the stacks with `shoal stack ls`, or deploy it first")]
@@ -203,8 +189,6 @@ pub enum BackupError {
     Switching,
     #[error("the operation has finished, or is in another phase")]
     WrongPhase,
-    #[error("volume replication needs feature level 14: upgrade all managers, and finalize the upgrade")]
-    NoReplication,
     #[error("a failover needs three managers, and the cluster has {0}: add more with `shoal node promote`")]
     TooFewManagers(usize),
     #[error("only an admin may set the cluster's default for volume replication")]

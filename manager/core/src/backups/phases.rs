@@ -15,7 +15,7 @@ use crate::state::{
         Retirement,
     },
 };
-use proto::model::{BackupPolicy, NodeId, Timestamp, cluster::STORAGE_LEVEL};
+use proto::model::{BackupPolicy, NodeId, Timestamp};
 use std::collections::BTreeSet;
 
 /// Errors quote the output of commands, and are replicated.
@@ -260,9 +260,7 @@ fn record_outcome(
                 }
                 if let Some(taken) = set.snapshots.iter_mut().find(|it| it.id == volume.snapshot) {
                     taken.is_pinned |= !operation.is_scheduled;
-                    if state.has_level(STORAGE_LEVEL) {
-                        set.detect_loss(now);
-                    }
+                    set.detect_loss(now);
                 }
             }
             OperationKind::Remove { all: true, .. } if error.is_none() => {
@@ -272,9 +270,8 @@ fn record_outcome(
             OperationKind::Remove { .. } if !operation.is_scheduled => continue,
             OperationKind::Verify | OperationKind::Maintenance | OperationKind::Remove { .. } => {
                 set.maintenance_error = error.cloned();
-                let is_counted = error.is_some() && state.has_level(STORAGE_LEVEL);
                 set.maintenance_failures =
-                    if is_counted { set.maintenance_failures.saturating_add(1) } else { 0 };
+                    if error.is_some() { set.maintenance_failures.saturating_add(1) } else { 0 };
                 if error.is_none() && set.damaged.is_empty() {
                     set.verified_at = Some(now);
                 }

@@ -8,10 +8,7 @@ use super::{
     policy::placement_warning,
     policy_of, relocation,
     repositories::describe_location,
-    select::{
-        by_prefix, check_access, check_admin, check_directories, check_level, check_node, find_copy,
-        find_set, is_ready, owns,
-    },
+    select::{by_prefix, check_access, check_admin, check_node, find_copy, find_set, is_ready, owns},
     switch::overwritten_directory,
     transaction,
 };
@@ -78,7 +75,6 @@ pub fn start(
     now: Timestamp,
     ids: &mut dyn IdSource,
 ) -> Result<Planned, BackupError> {
-    check_level(state)?;
     let (name, node) = (request.volume.as_str(), request.node.as_str());
     check_name(name)?;
     let mut planner = Planner::new(state, user, now, ids);
@@ -202,7 +198,6 @@ impl<'a> Planner<'a> {
         check_access(self.state, self.user, name)?;
         let copy = find_copy(self.state, name, node)?;
         check_node(self.state, copy.node)?;
-        check_directories(self.state, name, copy.node)?;
         Ok(copy)
     }
 

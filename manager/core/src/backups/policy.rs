@@ -4,7 +4,7 @@ use super::{
     BackupError,
     mounts::{keeps_data, mounters},
     plan::check_name,
-    select::{check_access, check_admin, check_directories, check_level, check_node},
+    select::{check_access, check_admin, check_node},
     transaction,
 };
 use crate::{
@@ -26,8 +26,7 @@ use crate::{
     },
 };
 use proto::model::{
-    BackupPolicy, MountKind, NodeId, StackSpec, Template, Timestamp, User, UserRole, cluster::STORAGE_LEVEL,
-    stack::stack_of,
+    BackupPolicy, MountKind, NodeId, StackSpec, Template, Timestamp, User, UserRole, stack::stack_of,
 };
 use std::collections::BTreeMap;
 
@@ -65,21 +64,13 @@ pub(super) fn stored_policy<'a>(state: &'a State, name: &str, node: NodeId) -> O
             it.mounts_of(name).find_map(|(source, _)| named(source).filter(|_| is_part(&it.expand(source))))
         })
     };
-    let is_anonymous =
-        slots.iter().any(|it| it.mounts_of(name).any(|(_, mount)| mount.kept_anonymous().is_some()));
-    let covers = |default: &&StoredPolicy| {
-        keeps_data(&slots, name)
-            && !is_outside_project(state, copy)
-            && (default.covers_all_storage || !is_host_path(name) && !is_anonymous)
-    };
-    named(name).or_else(templated).or_else(|| backups.default_policy.as_ref().filter(covers))
+    let is_covered = || keeps_data(&slots, name) && !is_outside_project(state, copy);
+    named(name).or_else(templated).or_else(|| backups.default_policy.as_ref().filter(|_| is_covered()))
 }
 
-/// Returns whether a copy is a whole volume on the disk of a node that can copy it.
+/// Returns whether a copy is a whole volume  on its node's disk.
 pub(crate) fn is_copyable(state: &State, copy: &VolumeRecord) -> bool {
-    copy.contents != Contents::External
-        && is_volume(state, copy)
-        && (!copy.is_host_directory() || state.manages_directories(copy.node))
+    copy.contents != Contents::External && is_volume(state, copy)
 }
 
 /// Returns whether only an admin's request that names a copy may copy it: a host directory outside its project, until it has a
@@ -110,7 +101,6 @@ pub fn set_policy(
     policy: Option<BackupPolicy>,
     now: Timestamp,
 ) -> Result<(Transaction, Vec<String>), BackupError> {
-    check_level(state)?;
     policy.iter().try_for_each(BackupPolicy::validate)?;
     let mut warnings = Vec::from_iter(
         policy.as_ref().filter(|it| it.cron.is_some()).and_then(|it| placement_warning(state, it)),
@@ -129,7 +119,7 @@ pub fn set_policy(
         if let Some(policy) = &policy {
             warnings.extend(check_keep(known, policy, "the default backup policy")?);
         }
-        let policy = policy.filter(|it| it.cron.is_some()).map(|it| stored(state, known, it, None, now));
+        let policy = policy.filter(|it| it.cron.is_some()).map(|it| stored(known, it, None, now));
         return Ok((transaction(vec![BackupChange::SetPolicy { volume: None, policy }]), warnings));
     }
     check_name(volume)?;
@@ -164,7 +154,7 @@ pub fn set_policy(
             "stack {stack} sets x-backup on volume {volume}: its next deployment restores that policy"
         ));
     }
-    let policy = policy.map(|policy| stored(state, known, policy, None, now));
+    let policy = policy.map(|policy| stored(known, policy, None, now));
     Ok((transaction(vec![BackupChange::SetPolicy { volume: Some(volume.to_owned()), policy }]), warnings))
 }
 
@@ -183,7 +173,6 @@ pub fn declare_policies(
         Vec::from_iter(sources.filter(|(source, _)| *source == volume).map(|(_, mount)| mount))
     };
     for (volume, policy) in policies {
-        check_level(state)?;
         let known = stored_policies.get(volume).map(|it| &**it);
         let declarer = known.and_then(|known| known.stack.as_deref());
         warnings.extend(check_keep(known, policy, &format!("x-backup of volume {volume}"))?);
@@ -200,9 +189,6 @@ pub fn declare_policies(
         // A template applies only to the volumes that the stack's own mounts expand to, and those are authorized.
         if is_host_path(volume) {
             check_admin(user, volume)?;
-            if !state.has_level(STORAGE_LEVEL) {
-                return Err(BackupError::Unsupported);
-            }
         } else if !Template::is_in(volume) {
             check_name(volume)?;
             check_access(state, user, volume)?;
@@ -224,7 +210,7 @@ pub fn declare_policies(
         warnings.extend(
             placement_warning(state, policy).filter(|it| policy.cron.is_some() && !warnings.contains(it)),
         );
-        let policy = Some(stored(state, known, policy.clone(), Some(stack), now));
+        let policy = Some(stored(known, policy.clone(), Some(stack), now));
         changes.push(BackupChange::SetPolicy { volume: Some(volume.clone()), policy });
     }
     if !changes.is_empty() {
@@ -248,19 +234,13 @@ pub fn declare_policies(
 }
 
 fn stored(
-    state: &State,
     known: Option<&StoredPolicy>,
     policy: BackupPolicy,
     stack: Option<&str>,
     now: Timestamp,
 ) -> Box<StoredPolicy> {
     let since = known.filter(|known| known.policy.cron == policy.cron).map_or(now, |known| known.since);
-    Box::new(StoredPolicy {
-        policy,
-        stack: stack.map(str::to_owned),
-        since,
-        covers_all_storage: state.has_level(STORAGE_LEVEL),
-    })
+    Box::new(StoredPolicy { policy, stack: stack.map(str::to_owned), since, covers_all_storage: true })
 }
 
 /// Returns a warning if one of some new policies is the cluster's first schedule.
@@ -294,12 +274,6 @@ fn check_copies(state: &State, volume: &str, policy: &BackupPolicy) -> Result<()
     {
         if copy.contents == Contents::External {
             return Err(BackupError::External(volume.to_owned()));
-        }
-        if copy.status == Status::Used {
-            check_directories(state, volume, copy.node)?;
-        }
-        if let Err(error @ BackupError::OldNode(_)) = check_node(state, copy.node) {
-            return Err(error);
         }
     }
     Ok(())

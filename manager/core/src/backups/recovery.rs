@@ -226,8 +226,7 @@ fn global_target(state: &State, set: &BackupSet) -> Result<Option<NodeId>, Backu
 
 /// Reports what is still being restored, what needs the user, and which services can run.
 pub fn report(state: &State, now: Timestamp) -> GetRecoveryResponse {
-    // Until its agent registers, a node has no feature level, platform or resources.
-    let is_starting = state.managers().all(|node| !state.probes_paths(node.id));
+    let is_starting = !state.managers().any(|node| node.has_registered());
     let mut report = GetRecoveryResponse { is_starting, ..Default::default() };
     for set in all_awaited(state).filter(|_| !state.backups().holds_services) {
         let name = &set.name;

@@ -4,7 +4,7 @@ use super::{
     BackupError,
     mounts::mounters,
     policy::{is_copyable, needs_request},
-    select::{check_directories, check_node, is_ready},
+    select::{check_node, is_ready},
     switch::volume_changes,
 };
 use crate::{
@@ -142,7 +142,6 @@ pub(crate) fn check(state: &State, operation: &Operation, now: Timestamp) -> Res
         return if is_reserved { Err(BackupError::NameReserved(name.to_owned())) } else { Ok(()) };
     }
     for volume in &operation.volumes {
-        check_directories(state, &volume.name, target)?;
         // A part that is in use would be hidden, and one that was moved there would hide the new data.
         if let Some(part) = with_nested(state, &volume.name, target).into_iter().find(|part| {
             source != target

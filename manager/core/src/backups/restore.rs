@@ -105,9 +105,6 @@ impl Planner<'_> {
             return Err(BackupError::Invalid("--undo takes no snapshot, name, node or stack"));
         }
         let (state, copy) = (self.state, self.reachable_copy(name, node)?);
-        if !state.manages_directories(copy.node) {
-            return Err(BackupError::NoUndo(copy.hostname.clone()));
-        }
         let replaced =
             last_replaced(state, copy).ok_or_else(|| BackupError::NothingReplaced(name.to_owned()))?;
         let (volume, note) = undone(state, copy, replaced)?;

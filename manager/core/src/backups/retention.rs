@@ -14,7 +14,7 @@ use crate::{
         },
     },
 };
-use proto::model::{BackupMode, BackupPolicy, Stack, Timestamp, cluster::STORAGE_LEVEL};
+use proto::model::{BackupMode, BackupPolicy, Stack, Timestamp};
 use std::{collections::BTreeSet, time::Duration};
 
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
@@ -47,8 +47,7 @@ pub(super) fn retained<'a>(state: &State, set: &'a BackupSet, now: Timestamp) ->
 /// Marks the snapshots of an expired stack's volume for removal, unless they began before the stack. It must precede the removal of
 /// the volume's record.
 pub fn expire_with(state: &State, stack: &Stack, copy: &VolumeRecord) -> Transaction {
-    let set = set_of(state, copy)
-        .filter(|set| set.created_at >= stack.created_at && state.has_level(STORAGE_LEVEL));
+    let set = set_of(state, copy).filter(|set| set.created_at >= stack.created_at);
     set.map(|set| update_set(state, set.id, |set| set.is_expired = true)).unwrap_or_default()
 }
 

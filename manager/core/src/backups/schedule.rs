@@ -127,9 +127,7 @@ fn same_schedule<'a>(
     now: Timestamp,
 ) -> Vec<(&'a VolumeRecord, BackupMode)> {
     let may_join = |copy: &VolumeRecord, policy: &BackupPolicy| {
-        policy.mode != BackupMode::Dump
-            && state.manages_directories(copy.node)
-            && set_of(state, copy).is_none_or(|set| !set.is_due_alone)
+        policy.mode != BackupMode::Dump && set_of(state, copy).is_none_or(|set| !set.is_due_alone)
     };
     let last = set_of(state, copy).and_then(|set| set.attempted_at);
     let is_retry = last.and_then(|last| policy.next(last)).is_some_and(|at| at > now);

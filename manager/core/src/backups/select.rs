@@ -13,25 +13,18 @@ use crate::{
         derived::nodes::hostname,
         records::{
             backups::{BackupSet, Operation, Snapshot},
-            volumes::{Contents, Owner, Status, Storage, VolumeRecord},
+            volumes::{Contents, Owner, Status, VolumeRecord},
         },
     },
 };
 use proto::{
-    model::{NodeId, NodeState, User, UserRole, host_path::is_host_path},
+    model::{NodeId, NodeState, User, UserRole},
     wire,
 };
 
-pub(super) fn check_level(state: &State) -> Result<(), BackupError> {
-    if state.records_volumes() { Ok(()) } else { Err(BackupError::Unsupported) }
-}
-
 /// Checks that a node can run steps.
 pub(super) fn check_node(state: &State, node: NodeId) -> Result<(), BackupError> {
-    if !is_ready(state, node) {
-        return Err(BackupError::NodeDown(hostname(state, node)));
-    }
-    if state.probes_paths(node) { Ok(()) } else { Err(BackupError::OldNode(hostname(state, node))) }
+    if is_ready(state, node) { Ok(()) } else { Err(BackupError::NodeDown(hostname(state, node))) }
 }
 
 pub(crate) fn is_ready(state: &State, node: NodeId) -> bool {
@@ -43,17 +36,6 @@ pub(crate) fn check_admin(user: Option<&User>, directory: &str) -> Result<(), Ba
         Ok(())
     } else {
         Err(BackupError::HostDenied(directory.to_owned()))
-    }
-}
-
-/// Checks that a node can run the steps for a volume that is or was a host directory.
-pub(super) fn check_directories(state: &State, name: &str, node: NodeId) -> Result<(), BackupError> {
-    let is_plain =
-        !is_host_path(name) && state.volumes_named(name).all(|copy| copy.storage == Storage::Named);
-    if is_plain || state.manages_directories(node) {
-        Ok(())
-    } else {
-        Err(BackupError::NoHostDirectories(hostname(state, node)))
     }
 }
 

@@ -12,10 +12,7 @@ use super::{
     stacks,
 };
 use crate::{
-    queries::{
-        backups::set_of,
-        host_directories::{is_outside_project, is_volume},
-    },
+    queries::{backups::set_of, host_directories::is_volume},
     state::{
         State,
         derived::{claims::is_host_path, nodes::hostname},
@@ -45,7 +42,6 @@ pub fn list(
     let is_shown =
         |owner: &Owner| owns(user, owner) && stack.as_ref().is_none_or(|it| *it == stack_name(owner));
     let (mut volumes, mut listed, mut writable_binds) = (Vec::new(), BTreeSet::new(), 0);
-    let mut default_is_partial = false;
     let local = state
         .volumes()
         .filter(|copy| copy.contents != Contents::External && copy.status != Status::Abandoned);
@@ -58,10 +54,6 @@ pub fn list(
         listed.extend(set.map(|set| set.id));
         let status = of_copy(state, copy, set, request.all_snapshots, now);
         writable_binds += u32::from(is_host_path(&copy.name) && has_data && status.is_unprotected);
-        default_is_partial |= status.is_unprotected
-            && !is_outside_project(state, copy)
-            && state.manages_directories(copy.node)
-            && backups.default_policy.as_ref().is_some_and(|it| !it.covers_all_storage);
         if has_data || set.is_some() || status.policy.is_some() || !status.services.is_empty() {
             volumes.push(status);
         }
@@ -97,7 +89,6 @@ pub fn list(
         is_standby: backups.is_standby,
         holds_services: backups.holds_services,
         writable_binds,
-        default_is_partial,
         cluster_backup_at: backups.cluster_copy.at.map(|at| at.0),
         cluster_backup_error: backups
             .cluster_copy
@@ -121,10 +112,7 @@ fn of_copy(
     let group = state.backups().replication.group_of(&copy.name, copy.node);
     let policy = stored_policy(state, &copy.name, copy.node);
     let is_scheduled = policy.is_some_and(|it| it.policy.cron.is_some());
-    let mut status = set.map(|set| of_set(state, set, all, is_scheduled, now)).unwrap_or_default();
-    if is_scheduled && let Err(error @ super::BackupError::OldNode(_)) = check_node(state, copy.node) {
-        status.error = error.to_string();
-    }
+    let status = set.map(|set| of_set(state, set, all, is_scheduled, now)).unwrap_or_default();
     wire::VolumeBackupStatus {
         name: copy.name.clone(),
         node_id: copy.node.to_string(),

@@ -4,7 +4,7 @@ use crate::{
     queries::placement::{first_unmet, runs_platform},
     state::State,
 };
-use proto::model::{Availability, Node, NodeId, NodeState, Platform, Role, cluster::BUILDS_LEVEL};
+use proto::model::{Availability, Node, NodeId, NodeState, Platform, Role};
 
 /// The maximum number of nodes that an error lists.
 const NODES_LISTED: usize = 5;
@@ -86,8 +86,8 @@ fn obstacle(node: &Node) -> Option<&'static str> {
         Some("is down")
     } else if node.spec.availability == Availability::Drain {
         Some("is drained")
-    } else if node.description.as_ref().is_none_or(|description| description.feature_level < BUILDS_LEVEL) {
-        Some("runs a version that cannot build")
+    } else if !node.has_registered() {
+        Some("has not registered yet")
     } else {
         None
     }
@@ -185,13 +185,13 @@ mod tests {
         let manager = harness.add(node(1).manager());
         constrain(&mut harness, "node.role==worker");
         assert!(matches!(select(&harness.state, manager, "", ""), Err(NoBuilder::NoMatch { .. })));
-        let [drained, old] = [2, 3].map(|number| harness.add(node(number)));
+        let [drained, new] = [2, 3].map(|number| harness.add(node(number)));
         harness.edit_node(drained, |node| node.spec.availability = Availability::Drain);
-        harness.edit_node(old, |node| node.description.as_mut().unwrap().feature_level = BUILDS_LEVEL - 1);
+        harness.edit_node(new, |node| node.description.as_mut().unwrap().feature_level = 0);
         assert_eq!(
             select(&harness.state, manager, "", "").unwrap_err().to_string(),
             "no node that matches the build constraints (node.role==worker) is available: node-2 is drained, \
-             node-3 runs a version that cannot build; check `shoal node ls`"
+             node-3 has not registered yet; check `shoal node ls`"
         );
     }
 }

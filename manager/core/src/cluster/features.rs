@@ -5,14 +5,22 @@
 
 use crate::{
     Decision,
-    state::{Change, Expect, ObjectId, State},
+    state::{Change, Expect, ObjectId, State, Transaction},
 };
-use proto::model::{
-    Cluster, Node, Timestamp,
-    cluster::{FEATURE_LEVEL, ROUTE_OPTIONS_LEVEL},
+use proto::{
+    feature_level::{FEATURE_LEVEL, PREVIOUS_LEVEL},
+    model::{Cluster, Node, Timestamp},
 };
 
-/// Raises the level to what the oldest manager understands.
+/// Returns the transaction that migrates the state of an older release, which the leader commits before anything else. No older
+/// manager can have voted for this leader.
+pub fn migration(state: &State) -> Option<Transaction> {
+    let cluster = state.cluster().filter(|cluster| cluster.feature_level < PREVIOUS_LEVEL)?;
+    let raised = Cluster { feature_level: PREVIOUS_LEVEL, ..Cluster::clone(cluster) };
+    Some(Transaction::of_cluster(raised, cluster.updated_at))
+}
+
+/// Raises the level to the highest that all managers support.
 pub fn decide(state: &State, now: Timestamp) -> Decision {
     let mut decision = Decision::default();
     let Some(cluster) = state.cluster() else { return decision };
@@ -21,12 +29,7 @@ pub fn decide(state: &State, now: Timestamp) -> Decision {
     let oldest = state.managers().map(|manager| level(manager)).min().unwrap_or(0).min(FEATURE_LEVEL);
     if oldest > cluster.feature_level {
         let expect = Expect { object: ObjectId::Cluster, version: cluster.version };
-        let mut raised = Cluster { feature_level: oldest, updated_at: now, ..Cluster::clone(cluster) };
-        if cluster.spec.edge.traefik_labels
-            && (cluster.feature_level + 1..=oldest).contains(&ROUTE_OPTIONS_LEVEL)
-        {
-            raised.basic_labels_until = Some(now);
-        }
+        let raised = Cluster { feature_level: oldest, updated_at: now, ..Cluster::clone(cluster) };
         decision.propose(Some(expect), [Change::PutCluster(Box::new(raised))]);
     }
     decision
@@ -60,6 +63,14 @@ mod tests {
         set(&mut harness, 2, FEATURE_LEVEL - 1);
         harness.pass();
         assert_eq!(level(&harness), FEATURE_LEVEL);
+    }
+
+    #[test]
+    fn an_older_state_is_migrated_once_to_the_previous_level_which_an_upgrade_may_hold() {
+        let mut harness = TestHarness::new();
+        harness.edit_cluster(|cluster| cluster.feature_level = 7);
+        harness.apply(&migration(&harness.state).unwrap());
+        assert_eq!((level(&harness), migration(&harness.state)), (PREVIOUS_LEVEL, None));
     }
 
     #[test]

@@ -8,9 +8,11 @@ use crate::{
     liveness::CALL_TIME_MAX,
     state::{AuditEvent, Change, State, Transaction},
 };
-use proto::model::{
-    Cluster, Generation, JoinTokens, Node, NodeId, NodeState, NodeStatus, RemovedMember, Role, Timestamp,
-    cluster::FEATURE_LEVEL,
+use proto::{
+    feature_level::FEATURE_LEVEL,
+    model::{
+        Cluster, Generation, JoinTokens, Node, NodeId, NodeState, NodeStatus, RemovedMember, Role, Timestamp,
+    },
 };
 use std::collections::BTreeMap;
 

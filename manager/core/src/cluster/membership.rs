@@ -142,7 +142,8 @@ mod tests {
         node_removal::removal,
         testing::{TestHarness, node, service},
     };
-    use proto::model::{TaskState, cluster::FEATURE_LEVEL};
+    use proto::feature_level::FEATURE_LEVEL;
+    use proto::model::TaskState;
 
     fn managers_bench(count: u32) -> (TestHarness, Vec<NodeId>) {
         let mut harness = TestHarness::new();

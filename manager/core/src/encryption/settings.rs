@@ -2,30 +2,17 @@
 
 use crate::{
     networks::data_path,
-    state::{State, derived::nodes::name_of, invariants::ports},
+    state::{State, invariants::ports},
 };
 use proto::model::{
-    Cluster, DataPathSpec, Encryption, EncryptionStage, Node, NodeState, PortProtocol, Timestamp,
-    cluster::{INGRESS_LEVEL, PATH_MTU_LEVEL},
-    data_path::{DATA_PATH_PORT, WIREGUARD_PORT, path_mtu_min},
+    Cluster, DataPathSpec, Encryption, EncryptionStage, PortProtocol, Timestamp,
+    data_path::{WIREGUARD_PORT, path_mtu_min},
 };
 use std::num::NonZeroU16;
-
-/// The maximum number of nodes that an error names.
-const NAMES_MAX: usize = 5;
 
 /// Error for data path settings that cannot be applied, and for a node that does not support them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DataPathError {
-    /// A manager is too old to store the settings.
-    #[error(
-        "the data path settings need feature level {INGRESS_LEVEL}, but the cluster has level {0}: upgrade all \
-         managers first"
-    )]
-    FeatureLevel(u32),
-    /// A node would ignore the path MTU.
-    #[error("--data-path-mtu needs feature level {PATH_MTU_LEVEL} on all nodes: upgrade them first")]
-    MtuUnsupported,
     /// The path MTU leaves containers less than 1280 bytes.
     #[error("--data-path-mtu: {mtu} leaves containers less than 1280 bytes over IPv6: use at least {min}")]
     MtuTooSmall {
@@ -60,9 +47,6 @@ pub enum DataPathError {
         /// The service's name.
         service: String,
     },
-    /// The named nodes are up and do not support encryption.
-    #[error("cannot turn encryption on while nodes run an older version of shoal: upgrade or remove {0}")]
-    OldNodes(String),
     /// The named network was created with `-o encrypted`.
     #[error("cannot turn encryption off: network `{0}` requires it (-o encrypted); remove the network first")]
     RequiredByNetwork(String),
@@ -71,9 +55,6 @@ pub enum DataPathError {
         "cannot rotate the WireGuard keys: encryption is off; turn it on with `shoal swarm update --encrypt`"
     )]
     NoKeys,
-    /// A joining or registering node does not support the named feature.
-    #[error("this node's version of shoal does not support the cluster's {0}: upgrade shoal on this node")]
-    Unsupported(&'static str),
     /// A joining node cannot run WireGuard, for the reason that it reported.
     #[error("the cluster requires encryption: {0}")]
     CannotEncrypt(String),
@@ -95,23 +76,17 @@ pub fn apply_settings(state: &State, mut changed: Cluster, now: Timestamp) -> Re
     if wanted == before {
         return Ok(changed);
     }
-    if changed.feature_level < INGRESS_LEVEL {
-        return Err(DataPathError::FeatureLevel(changed.feature_level));
-    }
     if wanted.port != before.port {
         return Err(DataPathError::PortFixed(before.port));
     }
-    check_mtu(state, &changed, before)?;
+    check_mtu(state, wanted)?;
     changed.encryption = match changed.encryption {
         _ if !wanted.encrypted && rotates => return Err(DataPathError::NoKeys),
         _ if !wanted.encrypted => {
             check_not_required(state)?;
             None
         }
-        None => {
-            check_versions(state)?;
-            Some(connecting(state, &wanted, now)?)
-        }
+        None => Some(connecting(state, &wanted, now)?),
         Some(present) if wanted.wireguard_port.is_none_or(|port| port == present.port) => Some(present),
         // No traffic depends on the port yet, and a blocked port is the usual reason for a switch to wait.
         Some(present) if present.stage == EncryptionStage::Connecting => {
@@ -122,29 +97,12 @@ pub fn apply_settings(state: &State, mut changed: Cluster, now: Timestamp) -> Re
     Ok(changed)
 }
 
-/// Rejects a node that would send VXLAN in clear or to the wrong port.
-pub fn check_node(cluster: &Cluster, feature_level: u32) -> Result<(), DataPathError> {
-    if feature_level >= INGRESS_LEVEL {
-        Ok(())
-    } else if cluster.encryption.is_some() {
-        Err(DataPathError::Unsupported("encryption"))
-    } else if cluster.spec.data_path.port != DATA_PATH_PORT {
-        Err(DataPathError::Unsupported("data path port"))
-    } else {
-        Ok(())
-    }
-}
-
 /// Rejects a joining node that could not use the data path. `encryption_error` is empty if the node can run WireGuard.
-pub fn check_join(
-    cluster: &Cluster,
-    feature_level: u32,
-    encryption_error: &str,
-) -> Result<(), DataPathError> {
+pub fn check_join(cluster: &Cluster, encryption_error: &str) -> Result<(), DataPathError> {
     if cluster.encryption.is_some() && !encryption_error.is_empty() {
         return Err(DataPathError::CannotEncrypt(encryption_error.to_owned()));
     }
-    check_node(cluster, feature_level)
+    Ok(())
 }
 
 /// Returns the epoch of a new key rotation. It is the time, because after a restore from a backup nodes can have keys of epochs
@@ -153,19 +111,8 @@ pub(crate) fn next_key_epoch(present: u64, now: Timestamp) -> u64 {
     present.saturating_add(1).max(u64::try_from(now.0).unwrap_or(0))
 }
 
-/// Returns whether a node's binary predates encryption.
-pub(super) fn is_old(node: &Node) -> bool {
-    node.description.as_ref().is_none_or(|description| description.feature_level < INGRESS_LEVEL)
-}
-
-fn check_mtu(state: &State, changed: &Cluster, before: DataPathSpec) -> Result<(), DataPathError> {
-    let wanted = changed.spec.data_path;
+fn check_mtu(state: &State, wanted: DataPathSpec) -> Result<(), DataPathError> {
     let Some(mtu) = wanted.mtu else { return Ok(()) };
-    let nodes = state.nodes().filter(|node| node.status.state == NodeState::Ready);
-    let levels = nodes.filter_map(|node| Some(node.description.as_ref()?.feature_level));
-    if wanted.mtu != before.mtu && levels.chain([changed.feature_level]).any(|level| level < PATH_MTU_LEVEL) {
-        return Err(DataPathError::MtuUnsupported);
-    }
     let has_ipv6 = state.nodes().filter_map(|node| data_path(node)).any(|addr| addr.is_ipv6());
     let min = path_mtu_min(wanted.encrypted, has_ipv6);
     if mtu < min { Err(DataPathError::MtuTooSmall { mtu, min }) } else { Ok(()) }
@@ -176,21 +123,6 @@ fn check_not_required(state: &State) -> Result<(), DataPathError> {
         Some(network) => Err(DataPathError::RequiredByNetwork(network.spec.name.to_string())),
         None => Ok(()),
     }
-}
-
-/// Rejects old nodes that are up. One that is down is rejected when it registers again.
-fn check_versions(state: &State) -> Result<(), DataPathError> {
-    let old = state.nodes().filter(|node| node.status.state == NodeState::Ready && is_old(node));
-    let mut names: Vec<String> = old.map(|node| name_of(node)).collect();
-    if names.is_empty() {
-        return Ok(());
-    }
-    if names.len() > NAMES_MAX {
-        let more = names.len() - NAMES_MAX;
-        names.truncate(NAMES_MAX);
-        names.push(format!("and {more} more"));
-    }
-    Err(DataPathError::OldNodes(names.join(", ")))
 }
 
 /// Returns the first stage of a switch, if its port is free.

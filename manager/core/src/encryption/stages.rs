@@ -6,7 +6,6 @@
 use super::{
     Reports,
     keys::{self, Rejection},
-    settings,
 };
 use crate::{
     networks::data_path,
@@ -49,7 +48,6 @@ enum Obstacle<'a> {
 
 #[derive(Debug, Clone, Copy)]
 enum NodeObstacle<'a> {
-    Old,
     NoAddress,
     NoReport,
     Failed(&'a str),
@@ -132,9 +130,6 @@ fn check_applied<'a>(
     node: &Node,
     reports: &'a Reports,
 ) -> Result<&'a TunnelReport, NodeObstacle<'a>> {
-    if settings::is_old(node) {
-        return Err(NodeObstacle::Old);
-    }
     if data_path(node).is_none() {
         return Err(NodeObstacle::NoAddress);
     }
@@ -180,7 +175,6 @@ fn describe(state: &State, encryption: Encryption, obstacle: Obstacle<'_>) -> St
 
 fn describe_node(state: &State, stage: EncryptionStage, obstacle: NodeObstacle<'_>) -> String {
     match obstacle {
-        NodeObstacle::Old => "runs an older version of shoal: upgrade or remove it".to_owned(),
         NodeObstacle::NoAddress => "has no data path address: join it again with --data-path-addr".to_owned(),
         NodeObstacle::NoReport => "has not reported its WireGuard device yet".to_owned(),
         NodeObstacle::Failed(error) => {

@@ -4,10 +4,7 @@
 //! revisions, which every leader has.
 
 use crate::updater::watched_image::digest_of;
-use proto::{
-    legacy_errors::rollout_reason,
-    model::{Rollout, RolloutReason, RolloutState, Service, Timestamp},
-};
+use proto::model::{Rollout, RolloutReason, RolloutState, Service, Timestamp};
 use std::time::Duration;
 
 /// The longest delay before a retry, unless the poll interval is longer.
@@ -27,6 +24,5 @@ pub(super) fn is_backing_off(service: &Service, digest: &str, now: Timestamp) ->
 
 fn is_pull_failure(rollout: &Rollout) -> bool {
     // The message of a completed rollback quotes the failure of another image.
-    rollout.state != RolloutState::RolledBack
-        && rollout_reason(rollout.reason, &rollout.message) == Some(RolloutReason::PullFailed)
+    rollout.state != RolloutState::RolledBack && rollout.reason == Some(RolloutReason::PullFailed)
 }

@@ -3,15 +3,12 @@
 use super::*;
 use crate::{
     orchestrator::job::REGISTRY_TIMEOUT,
-    state::{Change, Refusal, State},
+    state::{Refusal, State},
     testing::{BROKEN_IMAGE, MISSING_IMAGE, TestHarness, node, service},
-    updater::watched_image::{digest_of, failure_action},
+    updater::watched_image::failure_action,
 };
 use proptest::prelude::*;
-use proto::model::{
-    FailureAction, IdSource, Name, RolloutReason, RolloutState, ServiceId, TaskState, TaskStatus,
-    cluster::REASONS_LEVEL,
-};
+use proto::model::{FailureAction, IdSource, Name, RolloutState, ServiceId, TaskState};
 use std::{collections::BTreeSet, time::Duration};
 
 /// Longer than the interval of the services here, and than an update takes them.
@@ -156,30 +153,6 @@ fn a_run_of_a_job_has_what_its_tag_stands_for_then_or_the_image_that_was_known_i
     harness.run_for(Duration::from_secs(3600) + REGISTRY_TIMEOUT);
     assert_eq!(harness.live(report)[0].spec.task.container.image, "app:1@c");
     assert!(waits(&harness, report).contains("within 30s: run 4 uses"), "{}", waits(&harness, report));
-}
-
-#[test]
-fn the_failed_pull_of_an_older_node_rejects_no_digest_and_is_stored_only_at_its_level() {
-    for (level, stored) in [(REASONS_LEVEL - 1, None), (REASONS_LEVEL, Some(RolloutReason::PullFailed))] {
-        let (mut harness, web, mut registry) = followed();
-        let manager = harness.add(node(2).manager());
-        harness.edit_node(manager, |node| node.description.as_mut().unwrap().feature_level = level);
-        harness.edit_cluster(|cluster| cluster.feature_level = level);
-        registry.asked(&mut harness);
-        registry.push("b");
-        harness.now = harness.now + ROUND;
-        registry.asked(&mut harness);
-        harness.pass();
-        let task = harness.state.tasks().find(|task| digest_of(&task.spec) == Some("b")).unwrap().id;
-        let error = Some("image `app:1@b` is not on this node and cannot be pulled: timeout".into());
-        let status = TaskStatus { state: TaskState::Rejected, error, ..TaskStatus::new(harness.now) };
-        harness.change(Change::ReportStatus { task, status });
-        harness.run_for(ROUND);
-        let service = harness.service(web);
-        assert_eq!(image(&harness, web), "app:1@a");
-        assert!(service.image_watch.as_ref().unwrap().rejected.is_empty());
-        assert_eq!(service.revisions.last().unwrap().rollout.as_ref().unwrap().reason, stored);
-    }
 }
 
 #[test]

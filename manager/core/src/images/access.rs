@@ -14,7 +14,7 @@ use crate::{
 };
 use proto::{
     image_reference::{CLUSTER_REGISTRY, to_component},
-    model::{Name, NodeId, RegistryLogin, Task, User, UserRole, cluster::IMAGE_CATALOG_LEVEL},
+    model::{Name, NodeId, RegistryLogin, Task, User, UserRole},
 };
 use std::sync::Arc;
 
@@ -26,11 +26,6 @@ pub enum AccessDenied {
     ReadOnly { user: Name },
     #[error("repository {repository} is out of scope: {user} may only use {allowed}")]
     OutOfScope { user: Name, repository: String, allowed: String },
-}
-
-/// Whether all managers can apply changes to the catalog.
-pub fn is_enabled(state: &State) -> bool {
-    state.cluster().is_some_and(|cluster| cluster.feature_level >= IMAGE_CATALOG_LEVEL)
 }
 
 /// Checks that a user may read a repository. A user who is limited to stacks has `shoal.internal/STACK/` only.

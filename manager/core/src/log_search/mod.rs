@@ -6,4 +6,4 @@ mod scope;
 
 pub use merge::Merge;
 pub use newest::Newest;
-pub use scope::{Input, Scope, can_search, complete_source, hostname, source_of};
+pub use scope::{Input, Scope, complete_source, hostname, source_of};

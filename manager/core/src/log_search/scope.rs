@@ -8,10 +8,7 @@ use crate::{
     state::{ObjectId, State},
 };
 use proto::{
-    model::{
-        NodeId, NodeState, Service, ServiceId, SlotKey, Task, TaskId, TaskState, User,
-        cluster::VOLUMES_LEVEL, stack::stack_of,
-    },
+    model::{NodeId, NodeState, Service, ServiceId, SlotKey, Task, TaskId, TaskState, User, stack::stack_of},
     wire::{LogSource, SearchLogsRequest},
 };
 use std::{collections::BTreeSet, sync::Arc};
@@ -41,8 +38,6 @@ pub struct Scope {
     exists: bool,
     /// The services of the target. Removed ones stay while they have tasks.
     services: BTreeSet<ServiceId>,
-    /// The nodes that are read task by task. A switch after an upgrade would repeat their lines.
-    older_nodes: BTreeSet<NodeId>,
 }
 
 impl Scope {
@@ -68,7 +63,7 @@ impl Scope {
         } else {
             (Target::Service(request.service.clone()), false)
         };
-        Ok(Self { target, user, exists, services: BTreeSet::new(), older_nodes: BTreeSet::new() })
+        Ok(Self { target, user, exists, services: BTreeSet::new() })
     }
 
     /// Returns whether the caller could see the target. Otherwise only archives can have lines of it.
@@ -92,23 +87,11 @@ impl Scope {
         let current: Vec<_> = state.services().filter(|it| self.covers(state, it)).map(|it| it.id).collect();
         self.services.retain(|id| state.service(*id).is_none() && state.count_tasks_of(*id) > 0);
         self.services.extend(current);
-        let nodes = state.nodes().filter(|node| node.description.is_some()).map(|node| node.id);
+        let nodes = state.nodes().filter(|node| node.has_registered()).map(|node| node.id);
         let whole = |node: NodeId| Input { node, task: None };
         match self.target {
             Target::Task(id) => state.task(id).and_then(|task| task_input(task)).into_iter().collect(),
-            Target::Requests => nodes.map(whole).collect(),
-            Target::Service(_) | Target::Stack(_) => {
-                let (newer, older): (Vec<NodeId>, Vec<NodeId>) =
-                    nodes.partition(|node| can_search(state, *node) && !self.older_nodes.contains(node));
-                self.older_nodes.extend(older);
-                let tasks = self
-                    .services
-                    .iter()
-                    .flat_map(|id| state.tasks_of(*id))
-                    .filter_map(|task| task_input(task));
-                let tasks = tasks.filter(|input| self.older_nodes.contains(&input.node));
-                tasks.chain(newer.into_iter().map(whole)).collect()
-            }
+            Target::Requests | Target::Service(_) | Target::Stack(_) => nodes.map(whole).collect(),
         }
     }
 
@@ -154,12 +137,6 @@ fn is_finished_job(service: &Service) -> bool {
     service.spec.schedule.is_none() && service.job.as_ref().is_some_and(|run| run.end.is_some())
 }
 
-/// Returns whether a node's version has the log archive, the access log and the search.
-pub fn can_search(state: &State, node: NodeId) -> bool {
-    let description = state.node(node).and_then(|node| node.description.as_ref());
-    description.is_some_and(|description| description.feature_level >= VOLUMES_LEVEL)
-}
-
 /// Returns a node's hostname, or its ID if it has none.
 pub fn hostname(state: &State, node: NodeId) -> String {
     let description = state.node(node).and_then(|node| node.description.as_ref());
@@ -197,11 +174,10 @@ mod tests {
         testing::{TestHarness, node, service},
     };
 
-    /// Runs two tasks of `web` on one node of a feature level.
-    fn cluster(level: u32) -> (TestHarness, ServiceId) {
+    /// Runs two tasks of `web` on one node .
+    fn cluster() -> (TestHarness, ServiceId) {
         let mut harness = TestHarness::new();
-        let id = harness.add(node(1));
-        harness.edit_node(id, |node| node.description.as_mut().unwrap().feature_level = level);
+        harness.add(node(1));
         let web = harness.create(service("web").replicas(2));
         harness.settle();
         (harness, web)
@@ -218,7 +194,7 @@ mod tests {
 
     #[test]
     fn a_service_is_searched_by_name_also_after_its_removal() {
-        let (mut harness, web) = cluster(VOLUMES_LEVEL);
+        let (mut harness, web) = cluster();
         let (mut scope, name) = resolve(&harness.state, &web.to_string());
         assert_eq!((name.as_str(), tasks(&mut scope, &harness.state)), ("web", vec![None]));
         assert!(scope.exists() && !scope.has_ended(&harness.state));
@@ -231,16 +207,8 @@ mod tests {
     }
 
     #[test]
-    fn an_older_node_is_read_task_by_task() {
-        let (harness, web) = cluster(VOLUMES_LEVEL - 1);
-        let mut expected: Vec<_> = harness.state.tasks_of(web).map(|task| Some(task.id)).collect();
-        expected.sort();
-        assert_eq!(tasks(&mut resolve(&harness.state, "web").0, &harness.state), expected);
-    }
-
-    #[test]
     fn only_a_plain_tail_of_an_existing_service_omits_removed_tasks() {
-        let (harness, _) = cluster(VOLUMES_LEVEL);
+        let (harness, _) = cluster();
         let omits = |service: &str, tail: Option<u64>, grep: &str| {
             let options = Some(proto::wire::LogOptions { tail, ..Default::default() });
             let request = SearchLogsRequest { options, grep: grep.into(), ..Default::default() };
@@ -255,7 +223,7 @@ mod tests {
 
     #[test]
     fn a_task_is_read_alone() {
-        let (harness, _) = cluster(VOLUMES_LEVEL);
+        let (harness, _) = cluster();
         let task = find::task(&harness.state, "web.2").unwrap().id;
         assert_eq!(tasks(&mut resolve(&harness.state, "web.2").0, &harness.state), [Some(task)]);
     }

@@ -7,7 +7,6 @@
 //! ```
 //!
 //! None of this counts as a restart. Until the returned node has had time to report, the scheduler skips the substitute.
-//! Below [`SUBSTITUTES_LEVEL`], `restart` and `job` replace a lost task at once.
 
 use super::{new_task, start_order};
 use crate::{
@@ -28,9 +27,7 @@ use crate::{
         },
     },
 };
-use proto::model::{
-    DesiredState, IdSource, Service, SlotKey, Task, TaskState, Timestamp, cluster::SUBSTITUTES_LEVEL,
-};
+use proto::model::{DesiredState, IdSource, Service, SlotKey, Task, TaskState, Timestamp};
 
 /// Creates and withdraws substitutes.
 pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn IdSource) -> Decision {
@@ -68,8 +65,7 @@ pub(super) fn has_died_with_node(state: &State, task: &Task, moment: Moment) -> 
     let has_just_returned = |since: Timestamp| {
         task.created_at < since && moment.now < moment.due(since + REPORT_WAIT, REPORT_WAIT)
     };
-    state.has_level(SUBSTITUTES_LEVEL)
-        && task.status.state == TaskState::Failed
+    task.status.state == TaskState::Failed
         && state.node(node).is_some_and(|node| has_just_returned(node.status.since))
 }
 

@@ -1,14 +1,10 @@
 use crate::{
-    queries::failover::is_substitute,
     reconcile,
     requests::{data, service::Control},
     scheduler::TrialIds,
     testing::{ServiceBuilder, TestHarness, node, service},
 };
-use proto::model::{
-    DesiredState, NodeState, RestartCondition, RolloutOrder, Task, TaskId, TaskState,
-    cluster::SUBSTITUTES_LEVEL,
-};
+use proto::model::{DesiredState, NodeState, RestartCondition, RolloutOrder, Task, TaskId, TaskState};
 use std::{sync::Arc, time::Duration};
 
 const OUTAGE: Duration = Duration::from_secs(30);
@@ -114,15 +110,4 @@ fn leaving_the_data_stops_the_lost_task() {
     disconnect(&mut harness, &task);
     harness.apply(&data::leave(&harness.state, &harness.service(task.service), None).unwrap());
     assert_eq!(harness.state.task(task.id).unwrap().desired, DesiredState::Shutdown);
-}
-
-#[test]
-fn a_lost_task_is_stopped_at_once_while_an_older_manager_could_lead() {
-    for db in [service("db"), service("db").volume("rows"), service("db").job(1, 1)] {
-        let (mut harness, task) = running(db);
-        harness.edit_cluster(|cluster| cluster.feature_level = SUBSTITUTES_LEVEL - 1);
-        disconnect(&mut harness, &task);
-        let live = harness.live(task.service);
-        assert!(matches!(&live[..], [new] if new.id != task.id && !is_substitute(new)), "{live:?}");
-    }
 }

@@ -3,7 +3,7 @@
 //! | The node | Its task |
 //! | --- | --- |
 //! | is ready, active and suits the service (constraints, platform, runtime) | runs, and is made if there is none |
-//! | is paused, out of room, or lacks the plugin of a volume or a newer program | stays while it runs, also through an update, which it gets when the node takes tasks again; none is made, except for a restart under resource pressure |
+//! | is paused, out of room, or lacks the plugin of a volume  | stays while it runs, also through an update, which it gets when the node takes tasks again; none is made, except for a restart under resource pressure |
 //! | is down | stays, and goes on when the node is back; one that is out of date is stopped |
 //! | is drained, active without suiting the service, or has a taint that drives the task away | is stopped |
 //! | was removed | is forgotten |
@@ -81,7 +81,7 @@ pub(super) fn may_fill(state: &State, node: &Node, service: &Service) -> bool {
     accepts(node, service)
         || !spec.task.edge
             && (node.status.state, node.spec.availability) == (NodeState::Ready, Availability::Active)
-            && can_run(node, spec)
+            && placement::suits(node, &spec.task)
             && slots::last_node(state, service.id, slot, version).is_some()
 }
 
@@ -90,11 +90,7 @@ pub(crate) fn takes(node: &Node, spec: &ServiceSpec) -> bool {
     if spec.task.edge {
         return node.status.state == NodeState::Ready && edge::is_eligible(node, &spec.task);
     }
-    takes_tasks(node) && can_run(node, spec)
-}
-
-fn can_run(node: &Node, spec: &ServiceSpec) -> bool {
-    placement::suits(node, &spec.task) && !placement::needs_upgrade(node, spec)
+    takes_tasks(node) && placement::suits(node, &spec.task)
 }
 
 /// What is asked of the service's task on a node: before an update is promoted, that is what it was.

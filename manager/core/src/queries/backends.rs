@@ -1,6 +1,5 @@
 //! The tasks that the proxies may send requests to.
 
-use super::placement::supports_routes;
 use crate::state::State;
 use proto::model::{PortProtocol, Route, Service, ServiceSpec, Task};
 use std::num::NonZeroU16;
@@ -14,7 +13,7 @@ pub(crate) fn is_backend(state: &State, task: &Task) -> bool {
         let spec = last_spec(service, task);
         service.spec.routes.iter().filter_map(Route::port).all(|port| listens_on(spec, port))
     };
-    task.node.and_then(|node| state.node(node)).is_some_and(|node| supports_routes(node))
+    task.node.and_then(|node| state.node(node)).is_some()
         && (task.task_version == service.task_version || has_ports())
 }
 

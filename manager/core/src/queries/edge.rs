@@ -16,7 +16,7 @@ use std::cell::OnceCell;
 
 /// Returns whether a node can run a proxy and meets the constraints.
 pub(crate) fn is_eligible(node: &Node, spec: &TaskSpec) -> bool {
-    placement::supports_routes(node) && placement::first_unmet(node, &spec.constraints).is_none()
+    node.has_registered() && placement::first_unmet(node, &spec.constraints).is_none()
 }
 
 /// The nodes of the edge service. Facts that need a scan of all nodes are computed on first use.

@@ -4,13 +4,10 @@ use crate::state::{
     State,
     derived::tasks::{is_live, is_lost},
 };
-use proto::model::{
-    DesiredState, NodeId, NodeState, ServiceId, SlotKey, Task, TaskState, Timestamp,
-    cluster::SUBSTITUTES_LEVEL,
-};
+use proto::model::{DesiredState, NodeId, NodeState, ServiceId, SlotKey, Task, TaskState, Timestamp};
 use std::{collections::BTreeMap, time::Duration};
 
-/// The `start_after` that marks a substitute. It is stored, and older binaries read it as a delay that has elapsed.
+/// The `start_after` that marks a substitute. It is stored.
 pub(crate) const SUBSTITUTE_MARK: Timestamp = Timestamp(0);
 
 /// How long a node that has reconnected may take to report the tasks that ended in the meantime.
@@ -22,10 +19,9 @@ pub(crate) fn is_substitute(task: &Task) -> bool {
 }
 
 /// Returns whether a task may continue after an outage of its node: it was started, and its slot's data is still there.
-/// A one-off job ends with its client's connection. Nothing is kept while an older manager could become the leader.
+/// A one-off job ends with its client's connection.
 pub(crate) fn is_keepable(state: &State, task: &Task) -> bool {
-    state.has_level(SUBSTITUTES_LEVEL)
-        && task.desired == DesiredState::Running
+    task.desired == DesiredState::Running
         && matches!(task.status.state, TaskState::Starting | TaskState::Running)
         && !task.spec.is_one_off()
         && state.homes_of(&task.spec, task.slot).all(|(_, home)| task.node == Some(home))
@@ -33,10 +29,7 @@ pub(crate) fn is_keepable(state: &State, task: &Task) -> bool {
 
 /// Returns whether a task is a replica on a node that is down. It is live only until it is replaced, and must not be counted.
 pub fn is_lost_replica(state: &State, task: &Task) -> bool {
-    matches!(task.slot, SlotKey::Replica(_))
-        && task.is_runnable()
-        && is_lost(state, task)
-        && state.has_level(SUBSTITUTES_LEVEL)
+    matches!(task.slot, SlotKey::Replica(_)) && task.is_runnable() && is_lost(state, task)
 }
 
 /// Returns whether a task is a substitute whose predecessor's node has returned.
@@ -45,12 +38,10 @@ pub(crate) fn awaits_report(state: &State, task: &Task) -> bool {
         && state.tasks_in(task.service, task.slot).any(|old| is_keepable(state, old) && !is_lost(state, old))
 }
 
-/// Counts a service's live tasks on each node that is not down. Below [`SUBSTITUTES_LEVEL`], all nodes count.
+/// Counts a service's live tasks on each node that is not down.
 pub(crate) fn reachable_tasks_by_node(state: &State, service: ServiceId) -> BTreeMap<NodeId, u32> {
     let is_down = |id| state.node(id).is_some_and(|node| node.status.state == NodeState::Down);
     let mut counts = state.tasks_of_by_node(service);
-    if state.has_level(SUBSTITUTES_LEVEL) {
-        counts.retain(|&id, _| !(state.is_away(id) && is_down(id)));
-    }
+    counts.retain(|&id, _| !(state.is_away(id) && is_down(id)));
     counts
 }

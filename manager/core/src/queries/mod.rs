@@ -9,7 +9,6 @@ pub mod credentials;
 pub mod dependencies;
 pub(crate) mod edge;
 pub mod failover;
-pub mod features;
 pub mod find;
 pub(crate) mod followers;
 pub mod host_directories;

@@ -3,11 +3,8 @@
 
 use super::taints;
 use proto::model::{
-    Comparison, Constraint, MountKind, Node, NodeDescription, Platform, ServiceSpec, TaskSpec,
-    cluster::{FOLLOWERS_LEVEL, INGRESS_LEVEL, ROUTE_OPTIONS_LEVEL, STORAGE_LEVEL, VOLUMES_LEVEL},
-    comparison::number,
+    Comparison, Constraint, MountKind, Node, NodeDescription, Platform, TaskSpec, comparison::number,
     constraint::NodeKey,
-    sent_paths::SENT_LABEL,
 };
 use std::{borrow::Cow, net::IpAddr};
 
@@ -24,23 +21,6 @@ pub fn may_keep(node: &Node, spec: &TaskSpec) -> bool {
         && has_platform(node, spec)
         && lacking_runtime(node, spec).is_none()
         && !taints::expels(node, spec)
-}
-
-/// Returns whether a node can run a proxy, and lets proxies connect to its tasks.
-pub fn supports_routes(node: &Node) -> bool {
-    node.description.as_ref().is_some_and(|description| description.feature_level >= INGRESS_LEVEL)
-}
-
-/// Returns whether a node must be upgraded before it can run tasks of a spec.
-pub fn needs_upgrade(node: &Node, spec: &ServiceSpec) -> bool {
-    let is_below = |level| node.description.as_ref().is_none_or(|it| it.feature_level < level);
-    ((spec.task.edge || spec.is_routed()) && !supports_routes(node))
-        || (is_below(VOLUMES_LEVEL)
-            && (spec.task.container.kernel.is_some() || spec.task.container.has_project_files()))
-        || (is_below(STORAGE_LEVEL) && spec.labels.contains_key(SENT_LABEL))
-        || (is_below(FOLLOWERS_LEVEL) && (spec.task.follows.is_some() || spec.task.container.has_hooks()))
-        || (is_below(ROUTE_OPTIONS_LEVEL)
-            && spec.routes.iter().any(|route| route.level_13_option().is_some()))
 }
 
 /// Whether the node runs one of the image's platforms. A node whose agent never registered may run any.

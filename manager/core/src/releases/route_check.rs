@@ -16,7 +16,7 @@ use crate::{
 };
 use proto::model::{
     FailureAction, Mount, MountKind, Name, Service, ServiceId, ServiceSpec, Timestamp,
-    cluster::STORAGE_LEVEL, rollout::MAX_ERROR_RISE,
+    rollout::MAX_ERROR_RISE,
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -67,7 +67,7 @@ impl RouteRates {
 
     /// Requests, passes or fails the checks of running releases. Rollbacks are not checked.
     pub fn judge(&self, state: &State, rates: &ErrorRates, now: Timestamp) -> Vec<Transaction> {
-        let stacks = state.stacks().filter(|stack| !stack.removing && state.has_level(STORAGE_LEVEL));
+        let stacks = state.stacks().filter(|stack| !stack.removing);
         let transactions = stacks.filter_map(|stack| {
             let release =
                 state.latest_release(stack.id).filter(|it| it.is_running() && it.restores.is_none())?;

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     requests::{
-        client_data, registry_login,
+        registry_login,
         stack::{self, Action, Applied, NewIds, Selection, StackObject},
     },
     state::{
@@ -54,9 +54,7 @@ pub fn deploy(
     ids: &NewIds,
     now: Timestamp,
 ) -> Result<Started, Problems> {
-    let Deployment { mut spec, contents, logins, origin, mut options } = deployment;
-    spec.services.iter_mut().for_each(|one| client_data::resolve(state, None, &mut one.spec));
-    options.is_ordered &= state.records_releases();
+    let Deployment { spec, contents, logins, origin, options } = deployment;
     let known = state.stack_named(&spec.name);
     let latest = known.and_then(|stack| state.latest_release(stack.id));
     let selection = Selection {
@@ -110,7 +108,7 @@ pub fn deploy(
         }
     }
     let is_idle = known.is_some() && changes_nothing(&whole, latest) && release.progress.services.is_empty();
-    if is_idle || !state.records_releases() {
+    if is_idle {
         return Ok(Started { transaction: whole.transaction.clone(), whole, release: None });
     }
     if let Some(running) = latest.filter(|latest| repeats(&release, latest)) {

@@ -24,10 +24,7 @@ use crate::{
     },
 };
 use proto::{
-    model::{
-        MountKind, NodeId, ServiceSpec, StackSpec, Template, Timestamp, User, UserRole,
-        cluster::STORAGE_LEVEL,
-    },
+    model::{MountKind, NodeId, ServiceSpec, StackSpec, Template, Timestamp, User, UserRole},
     wire::SetReplicationResponse,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +41,6 @@ pub fn set_policy(
     enabled: Option<bool>,
     now: Timestamp,
 ) -> Result<(Transaction, SetReplicationResponse), BackupError> {
-    check_level(state)?;
     let (is_on, mut warnings) = (enabled == Some(true), Vec::new());
     let change = if volume.is_empty() {
         if user.is_some_and(|user| user.level < UserRole::Admin || !user.stacks.is_empty()) {
@@ -97,7 +93,7 @@ pub fn declare_policies(
     let (mut changes, mut warnings, mut declared) = (Vec::new(), Vec::new(), BTreeSet::new());
     for (volume, &enabled) in policies {
         let policy = ReplicationPolicy { enabled, stack: Some(stack.to_owned()) };
-        if stored.get(volume) == Some(&policy) || !enabled && !state.has_level(STORAGE_LEVEL) {
+        if stored.get(volume) == Some(&policy) {
             continue;
         }
         if !is_mounted(volume) {
@@ -141,10 +137,6 @@ fn specs_of(stack: &StackSpec) -> impl Iterator<Item = &ServiceSpec> {
     stack.services.iter().map(|service| &service.spec)
 }
 
-fn check_level(state: &State) -> Result<(), BackupError> {
-    if state.has_level(STORAGE_LEVEL) { Ok(()) } else { Err(BackupError::NoReplication) }
-}
-
 pub(super) fn check_managers(state: &State) -> Result<(), BackupError> {
     let count = state.managers().count();
     if count >= MANAGERS_MIN { Ok(()) } else { Err(BackupError::TooFewManagers(count)) }
@@ -175,7 +167,6 @@ fn check_declaration(
     policies: &BTreeMap<String, bool>,
     volume: &str,
 ) -> Result<(), BackupError> {
-    check_level(state)?;
     // A template applies only to the volumes that the stack's own mounts expand to, and those are authorized.
     if is_host_path(volume) {
         check_admin(user, volume)?;

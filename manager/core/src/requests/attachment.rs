@@ -6,7 +6,6 @@
 use super::{
     aliases::{self, AliasError},
     needs::{self, Leaving},
-    node_support::{self, NeedsUpgrade},
 };
 use crate::{
     allocator::no_free_address,
@@ -26,9 +25,6 @@ use std::{
 /// Says why a container can't be in a network.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AttachmentError {
-    /// Part of the cluster runs a version that does not support the request.
-    #[error(transparent)]
-    NeedsUpgrade(#[from] NeedsUpgrade),
     /// The network is for services only.
     #[error(
         "network `{0}` is not attachable, so standalone containers cannot join it: use a service, or \
@@ -116,9 +112,7 @@ pub fn attach(
     let (mut addresses, mut changes) = (Vec::new(), Vec::new());
     for wanted in wanted {
         let network = state.network(wanted.network).ok_or(AttachmentError::Gone("the network"))?;
-        if wanted.number.is_none() || !network.containers.contains_key(&container) {
-            node_support::check_names(state, [name], &wanted.aliases)?;
-        }
+        if wanted.number.is_none() || !network.containers.contains_key(&container) {}
         let number = match network.containers.get(&container) {
             Some(known) if known.node != node.id => return Err(AttachmentError::OfOtherNode(container)),
             Some(known) => match wanted.number {

@@ -1,13 +1,10 @@
 //! Decides which opaque client data a service stores.
 
-use crate::state::State;
-use proto::model::{ServiceSpec, cluster::VOLUMES_LEVEL};
+use proto::model::ServiceSpec;
 
-/// Keeps the current data if the request has none. Drops it while a manager could not store it.
-pub(crate) fn resolve(state: &State, current: Option<&ServiceSpec>, spec: &mut ServiceSpec) {
-    if state.cluster().is_none_or(|cluster| cluster.feature_level < VOLUMES_LEVEL) {
-        spec.client_data.clear();
-    } else if let Some(current) = current.filter(|_| spec.client_data.is_empty()) {
+/// Keeps the current data if the request has none.
+pub(crate) fn resolve(current: &ServiceSpec, spec: &mut ServiceSpec) {
+    if spec.client_data.is_empty() {
         spec.client_data.clone_from(&current.client_data);
     }
 }
@@ -25,33 +22,26 @@ mod tests {
 
     #[test]
     fn a_deployment_applies_client_data_only_with_another_change() {
-        for (level, expected) in [(12, [""; 4]), (13, ["a", "a", "c", "{}"])] {
-            let mut harness = TestHarness::new();
-            harness.edit_cluster(|cluster| cluster.feature_level = level);
-            let stored =
-                [("app:1", "a"), ("app:1", "b"), ("app:2", "c"), ("app:3", "")].map(|(image, data)| {
-                    let shop = stack("shop").service(service("web").image(image)).client_data(data);
-                    harness.deploy(shop, false).unwrap();
-                    let recorded = &harness.state.stack_named(&"shop".parse().unwrap()).unwrap().spec;
-                    assert_eq!(recorded.services[0].spec.client_data, "");
-                    harness.state.service_named(&"web".parse().unwrap()).unwrap().spec.client_data.clone()
-                });
-            assert_eq!(stored, expected);
-        }
+        let mut harness = TestHarness::new();
+        let stored = [("app:1", "a"), ("app:1", "b"), ("app:2", "c"), ("app:3", "")].map(|(image, data)| {
+            let shop = stack("shop").service(service("web").image(image)).client_data(data);
+            harness.deploy(shop, false).unwrap();
+            let recorded = &harness.state.stack_named(&"shop".parse().unwrap()).unwrap().spec;
+            assert_eq!(recorded.services[0].spec.client_data, "");
+            harness.state.service_named(&"web".parse().unwrap()).unwrap().spec.client_data.clone()
+        });
+        assert_eq!(stored, ["a", "a", "c", "{}"]);
     }
 
     #[test]
-    fn client_data_needs_level_13_replaces_no_task_and_survives_other_clients() {
-        for (level, expected) in [(12, ""), (13, "data")] {
-            let mut harness = TestHarness::new();
-            harness.edit_cluster(|cluster| cluster.feature_level = level);
-            let web = harness.create(service("web"));
-            let task_version = harness.service(web).task_version;
-            harness.update(web, |spec| spec.client_data = "data".into());
-            harness.update(web, |spec| spec.client_data.clear());
-            let stored = harness.service(web);
-            assert_eq!((stored.spec.client_data.as_str(), stored.task_version), (expected, task_version));
-            assert!(stored.previous.is_none());
-        }
+    fn client_data_replaces_no_task_and_survives_other_clients() {
+        let mut harness = TestHarness::new();
+        let web = harness.create(service("web"));
+        let task_version = harness.service(web).task_version;
+        harness.update(web, |spec| spec.client_data = "data".into());
+        harness.update(web, |spec| spec.client_data.clear());
+        let stored = harness.service(web);
+        assert_eq!((stored.spec.client_data.as_str(), stored.task_version), ("data", task_version));
+        assert!(stored.previous.is_none());
     }
 }

@@ -3,7 +3,7 @@
 use super::{
     dns_zone,
     needs::{self, Leaving},
-    node_support, ports, route,
+    ports, route,
     service::{self, ServiceError},
 };
 use crate::{
@@ -19,17 +19,11 @@ use crate::{
     },
     updater,
 };
-use proto::model::{
-    Cluster, PayloadKind, Service, ServiceSpec, Timestamp,
-    cluster::{IngressUnsupported, check_ingress_level},
-};
+use proto::model::{Cluster, PayloadKind, Service, ServiceSpec, Timestamp};
 
 /// Error for settings that cannot be applied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SettingsError {
-    /// The cluster's feature level is too low.
-    #[error("a setting for routes {0}")]
-    Unsupported(#[from] IngressUnsupported),
     /// A setting conflicts with routes, secrets or published ports.
     #[error(transparent)]
     Route(#[from] RouteError),
@@ -69,8 +63,6 @@ pub enum SettingsError {
 pub fn update(state: &State, mut changed: Cluster, now: Timestamp) -> Result<Transaction, SettingsError> {
     check_edge(state, &changed)?;
     let changes_labels = changed.spec.edge.traefik_labels != routes::translates_labels(state);
-    // Turning the translation on opts in for all services.
-    changed.basic_labels_until.take_if(|_| changes_labels);
     changed
         .dns
         .edge_error
@@ -94,7 +86,6 @@ pub fn update(state: &State, mut changed: Cluster, now: Timestamp) -> Result<Tra
 fn check_edge(state: &State, changed: &Cluster) -> Result<(), SettingsError> {
     let new = &changed.spec.edge;
     let Some(old) = state.cluster().map(|it| &it.spec.edge).filter(|old| *old != new) else { return Ok(()) };
-    check_ingress_level(changed.feature_level)?;
     check_cluster_put(state, changed, &[])?;
     dns_zone::check_settings(changed)?;
     for (_, name) in of_settings(new) {
@@ -128,7 +119,6 @@ fn with_translated_spec(state: &State, service: &Service, now: Timestamp) -> Res
     if spec == *service.spec {
         return Ok(service.clone());
     }
-    node_support::check_service(state, Some(&service.spec), &spec)?;
     let updated = updater::begin_side_update(service, route::resolved(state, spec)?, now);
     check_request(state, Some(service), &updated)?;
     ports::claim(state, Some(service), updated)

@@ -47,15 +47,6 @@ fn addresses(harness: &TestHarness, id: ServiceId) -> Vec<String> {
 }
 
 #[test]
-fn only_the_new_settings_need_their_feature_level() {
-    let mut harness = harness();
-    harness.edit_cluster(|cluster| cluster.feature_level = 11);
-    set(&mut harness, |spec| spec.task_history_limit += 1).unwrap();
-    assert_rejected(&mut harness, |spec| spec.edge.traefik_labels = true, "needs feature level 12");
-    assert_rejected(&mut harness, |spec| spec.data_path.encrypted = true, "need feature level 12");
-}
-
-#[test]
 fn turning_encryption_on_starts_its_first_stage() {
     let mut harness = harness();
     set(&mut harness, |spec| spec.data_path.encrypted = true).unwrap();

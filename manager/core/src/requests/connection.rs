@@ -3,7 +3,6 @@
 use super::{
     aliases::{self, AliasError},
     needs::{self, Leaving},
-    node_support::{self, NeedsUpgrade},
 };
 use crate::{
     allocator::no_free_address,
@@ -20,9 +19,6 @@ use std::{collections::BTreeSet, net::IpAddr};
 /// Says why a task can't be connected or disconnected as asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectionError {
-    /// Part of the cluster runs a version that does not support the request.
-    #[error(transparent)]
-    NeedsUpgrade(#[from] NeedsUpgrade),
     /// It has no container that runs.
     #[error(
         "task `{task}` is not running (it is {state}): only a running task can be connected to a network"
@@ -159,7 +155,6 @@ pub fn connect(
     if let Some(addr) = state.node(node).and_then(|node| hidden_by(network, node)) {
         return Err(ConnectionError::NodeHidden { node, addr, network: network_name });
     }
-    node_support::check_names(state, [], &names)?;
     aliases::check_aliases(state, network, &task.spec.name, &names)?;
     let placed = Numbers::of(state, network).place(node, &BTreeSet::new());
     let placed = placed.ok_or_else(|| ConnectionError::NoFreeAddress(no_free_address(network)))?;

@@ -2,19 +2,15 @@
 //!
 //! It is resolved in the wire spec, because the model does not distinguish an unspecified order from stop-first.
 
-use crate::state::State;
 use proto::{
-    model::{
-        RolloutConfig, RolloutOrder, ServiceSpec, anonymous_volumes::FROM_IMAGE, cluster::RELEASES_LEVEL,
-    },
+    model::{RolloutConfig, RolloutOrder, ServiceSpec, anonymous_volumes::FROM_IMAGE},
     wire::{self, mount::Kind, published_port, rollout_config::Order, service_spec::Mode},
 };
 
 /// Makes a stateless routed service update start-first, and a service that updates start-first roll back so too. An existing
 /// service, whose spec is `present`, keeps a stop-first order.
-pub fn resolve(state: &State, present: Option<&ServiceSpec>, spec: &mut wire::ServiceSpec) {
-    let applies = state.cluster().is_some_and(|cluster| cluster.feature_level >= RELEASES_LEVEL)
-        && matches!(spec.mode, None | Some(Mode::Replicated(_)));
+pub fn resolve(present: Option<&ServiceSpec>, spec: &mut wire::ServiceSpec) {
+    let applies = matches!(spec.mode, None | Some(Mode::Replicated(_)));
     let starts_first = |config: &RolloutConfig| config.order == RolloutOrder::StartFirst;
 
     let is_routed = spec.routes.iter().flat_map(|routes| &routes.list).any(|route| route.port > 0);
@@ -56,7 +52,7 @@ fn set_default(config: &mut Option<wire::RolloutConfig>, starts_first: bool) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{ServiceBuilder, TestHarness, service};
+    use crate::testing::{ServiceBuilder, service};
     use RolloutOrder::{StartFirst, StopFirst};
 
     fn routed() -> ServiceBuilder {
@@ -68,7 +64,7 @@ mod tests {
     }
 
     fn resolved(present: Option<&ServiceSpec>, mut spec: wire::ServiceSpec) -> ServiceSpec {
-        resolve(&TestHarness::new().state, present, &mut spec);
+        resolve(present, &mut spec);
         spec.try_into().unwrap()
     }
 
@@ -102,14 +98,5 @@ mod tests {
         let request = wire::ServiceSpec { rollback: None, ..wire::ServiceSpec::from(&existing) };
         assert_eq!(orders(&resolved(None, request.clone())), [StartFirst; 2]);
         assert_eq!(orders(&resolved(Some(&existing), request)), [StartFirst, StopFirst]);
-    }
-
-    #[test]
-    fn nothing_changes_below_the_feature_level() {
-        let mut harness = TestHarness::new();
-        harness.edit_cluster(|cluster| cluster.feature_level = RELEASES_LEVEL - 1);
-        let mut spec = without_order(routed());
-        resolve(&harness.state, None, &mut spec);
-        assert_eq!((spec.update, spec.rollback), (None, None));
     }
 }

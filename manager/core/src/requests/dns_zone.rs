@@ -4,16 +4,14 @@ use crate::{
     certificates,
     state::{State, Transaction},
 };
-use proto::model::{
-    Cluster, DnsZone, HostPattern, RouteTls, Timestamp, cluster::ROUTE_OPTIONS_LEVEL, dns_zone::ZONES_MAX,
-};
+use proto::model::{Cluster, DnsZone, HostPattern, RouteTls, Timestamp, dns_zone::ZONES_MAX};
 
 /// Error for a change of the zones, or for a setting that needs one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ZoneError {
-    /// The cluster's feature level is too low.
-    #[error("DNS zones need feature level {ROUTE_OPTIONS_LEVEL}: upgrade all managers first")]
-    Unsupported,
+    /// The cluster object does not exist yet.
+    #[error("the cluster is initializing: try again")]
+    NoCluster,
     /// The cluster has the maximum number.
     #[error("the cluster has reached the limit of {ZONES_MAX} DNS zones: remove some")]
     TooMany,
@@ -42,7 +40,7 @@ pub fn add(
     zone: DnsZone,
     now: Timestamp,
 ) -> Result<Transaction, ZoneError> {
-    let mut changed = supported(state)?;
+    let mut changed = cluster_of(state)?;
     changed.dns.zones.insert(name.clone(), zone);
     if changed.dns.zones.len() > ZONES_MAX {
         return Err(ZoneError::TooMany);
@@ -52,7 +50,7 @@ pub fn add(
 
 /// Removes a zone, unless a name in it needs it, or it is the last one and any name needs one.
 pub fn remove(state: &State, name: &HostPattern, now: Timestamp) -> Result<Transaction, ZoneError> {
-    let before = supported(state)?;
+    let before = cluster_of(state)?;
     let mut changed = before.clone();
     changed.dns.zones.remove(name).ok_or_else(|| ZoneError::NotFound(name.clone()))?;
     let routes = state.services_with_routes().flat_map(|service| &service.spec.routes);
@@ -90,9 +88,8 @@ fn certified_by_dns(cluster: &Cluster) -> impl Iterator<Item = (&'static str, &H
     wildcards.chain(sites.map(|(server, site)| (server.tls_option(), &site.host)))
 }
 
-fn supported(state: &State) -> Result<Cluster, ZoneError> {
-    let cluster = state.cluster().filter(|cluster| cluster.feature_level >= ROUTE_OPTIONS_LEVEL);
-    cluster.map(|cluster| Cluster::clone(cluster)).ok_or(ZoneError::Unsupported)
+fn cluster_of(state: &State) -> Result<Cluster, ZoneError> {
+    state.cluster().map(|cluster| Cluster::clone(cluster)).ok_or(ZoneError::NoCluster)
 }
 
 #[cfg(test)]
@@ -133,15 +130,5 @@ mod tests {
             cluster::update(&harness.state, changed, harness.now).is_ok()
         };
         assert_eq!(["edge.shop.example", "shop.example", "myshop.example"].map(accepts), [true, true, false]);
-    }
-
-    #[test]
-    fn zones_wait_for_the_managers() {
-        let mut harness = TestHarness::new();
-        harness.edit_cluster(|cluster| cluster.feature_level = 12);
-        assert_eq!(
-            add(&harness.state, &host("a.example"), dns_zone(), harness.now),
-            Err(ZoneError::Unsupported)
-        );
     }
 }

@@ -8,17 +8,12 @@ use crate::{
     state::{IpamOwner, State},
 };
 use ipnet::Ipv4Net;
-use proto::model::{
-    Name, Network, RolloutOrder, Service, ServiceId, ServiceMode, ServiceSpec, cluster::FIXED_ADDRESS_LEVEL,
-};
+use proto::model::{Name, Network, RolloutOrder, Service, ServiceId, ServiceMode, ServiceSpec};
 use std::net::Ipv4Addr;
 
 /// The reason why a service cannot have a fixed address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FixedAddressError {
-    /// The cluster's feature level is too low.
-    #[error("a fixed address needs feature level {FIXED_ADDRESS_LEVEL}: upgrade all managers first")]
-    NeedsUpgrade,
     /// The service is global, autoscaled, or has several replicas.
     #[error(
         "multiple tasks would have the same address: use one replica without autoscaling, or remove the address"
@@ -62,9 +57,6 @@ pub(super) fn check(
 ) -> Result<(), FixedAddressError> {
     if !spec.task.has_fixed_address() {
         return Ok(());
-    }
-    if state.cluster().is_some_and(|cluster| cluster.feature_level < FIXED_ADDRESS_LEVEL) {
-        return Err(FixedAddressError::NeedsUpgrade);
     }
     let is_single = match spec.mode {
         ServiceMode::Replicated { replicas } => replicas <= 1,

@@ -4,9 +4,7 @@ use crate::{
     requests::service::create,
     testing::{ServiceBuilder, TestHarness, network_in, node, service},
 };
-use proto::model::{
-    NetworkId, RolloutOrder, ServiceId, ServiceMode, TaskState, cluster::FIXED_ADDRESS_LEVEL,
-};
+use proto::model::{NetworkId, RolloutOrder, ServiceId, ServiceMode, TaskState};
 
 /// A cluster of two nodes with a network in 10.9.0.0/24 that allocates from `range`.
 fn cluster(range: &str) -> (TestHarness, NetworkId) {
@@ -115,6 +113,4 @@ fn an_address_that_cannot_be_assigned_is_rejected() {
     }
     assert!(harness.try_update(db, |spec| spec.mode = ServiceMode::Replicated { replicas: 2 }).is_err());
     assert_eq!(error(&harness, at("10.9.0.60")), "");
-    harness.edit_cluster(|cluster| cluster.feature_level = FIXED_ADDRESS_LEVEL - 1);
-    assert!(error(&harness, at("10.9.0.60")).ends_with("upgrade all managers first"));
 }

@@ -1,6 +1,5 @@
 //! Creating and removing networks.
 
-use super::node_support::{self, NeedsUpgrade};
 use crate::{
     ipam::{self, IpamError},
     networks,
@@ -13,9 +12,6 @@ use proto::model::{
 /// Says why a network can't be made or removed as asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NetworkError {
-    /// Part of the cluster runs a version that does not support the request.
-    #[error(transparent)]
-    NeedsUpgrade(#[from] NeedsUpgrade),
     /// Another network has the name.
     #[error("name `{0}` is already in use by another network: choose another one")]
     NameTaken(String),
@@ -137,7 +133,6 @@ pub fn create(
     {
         return Err(NetworkError::ParentTaken { parent: parent.clone(), name: other.spec.name.to_string() });
     }
-    node_support::check_names(state, [&spec.name], [])?;
     let mut expect = vec![Expect { object: ObjectId::Network(id), version: 0 }];
     if spec.encrypted {
         expect.push(expect_encryption(state)?);

@@ -10,8 +10,7 @@ use proto::{
     model::{
         ContainerSpec, JobConfig, Mount, MountKind, Name, NodeId, Probe, ProbeKind, RestartCondition,
         Service, ServiceId, ServiceMode, ServiceSpec, SlotKey, TaskSpec, TaskState, Template, TemplateField,
-        cluster::RELEASES_LEVEL, job::ONE_OFF_LABEL, name::NAME_CHARS_MAX, sent_paths::SENT_LABEL,
-        stack::STACK_LABEL,
+        job::ONE_OFF_LABEL, name::NAME_CHARS_MAX, sent_paths::SENT_LABEL, stack::STACK_LABEL,
     },
     wire::RunServiceRequest,
 };
@@ -20,24 +19,8 @@ use std::time::Duration;
 /// How long an ended job stays, so that its client can read why it failed.
 const TTL: Duration = Duration::from_secs(10);
 
-/// A node would start the task without waiting for its client.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "`service run` needs feature level {RELEASES_LEVEL}: upgrade all nodes first, or use `shoal job run`"
-)]
-pub struct Unsupported;
-
 /// Returns the spec of the job `id`. The values from the request are not validated.
-pub fn spec(
-    state: &State,
-    source: &Service,
-    id: ServiceId,
-    request: &RunServiceRequest,
-) -> Result<ServiceSpec, Unsupported> {
-    let nodes = state.nodes().filter_map(|node| node.description.as_ref()).map(|it| it.feature_level);
-    if nodes.chain(state.cluster().map(|it| it.feature_level)).any(|level| level < RELEASES_LEVEL) {
-        return Err(Unsupported);
-    }
+pub fn spec(state: &State, source: &Service, id: ServiceId, request: &RunServiceRequest) -> ServiceSpec {
     let mut task = source.spec.task.clone();
     remove_serving_options(&mut task);
     // As with `docker compose run`, the job has its own anonymous volumes.
@@ -52,7 +35,7 @@ pub fn spec(
     let mut labels = source.spec.labels.clone();
     labels.retain(|key, _| key == STACK_LABEL || key == SENT_LABEL);
     labels.insert(ONE_OFF_LABEL.to_owned(), source.spec.name.to_string());
-    Ok(ServiceSpec {
+    ServiceSpec {
         name: job_name(&source.spec.name, id),
         labels,
         mode: ServiceMode::ReplicatedJob { total: 1, max_concurrent: 1 },
@@ -70,7 +53,7 @@ pub fn spec(
         client_data: String::new(),
         routes: Vec::new(),
         ..ServiceSpec::clone(&source.spec)
-    })
+    }
 }
 
 /// Removes restarts, probes, the service's network identity, and the rules that would keep a task away from its replicas.
@@ -163,7 +146,7 @@ mod tests {
 
     fn run(harness: &mut TestHarness, source: ServiceId) -> ServiceId {
         let id = ServiceId::from_bits(987_654_321);
-        let spec = spec(&harness.state, &harness.service(source), id, &Default::default()).unwrap();
+        let spec = spec(&harness.state, &harness.service(source), id, &Default::default());
         let transaction = create(&harness.state, id, spec, harness.now).unwrap();
         harness.apply(&transaction);
         id
@@ -193,13 +176,5 @@ mod tests {
         let job = run(&mut harness, web);
         harness.run_for(Duration::from_secs(120));
         assert!(harness.state.service(job).is_none());
-    }
-
-    #[test]
-    fn an_older_node_prevents_the_job() {
-        let mut harness = TestHarness::new();
-        let (old, web) = (harness.add(node(1)), harness.create(service("web")));
-        harness.edit_node(old, |node| node.description.as_mut().unwrap().feature_level = 12);
-        assert_eq!(spec(&harness.state, &harness.service(web), web, &Default::default()), Err(Unsupported));
     }
 }

@@ -1,6 +1,5 @@
 //! Making secrets and configs, giving them new contents, and removing them.
 
-use super::node_support::{self, NeedsUpgrade};
 use crate::{
     state::{
         Change, Expect, ObjectId, State, Transaction,
@@ -19,9 +18,6 @@ const USERS_MAX: usize = 10;
 /// Says why a secret or config can't be made, changed or removed as asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
-    /// Part of the cluster runs a version that does not support the request.
-    #[error(transparent)]
-    NeedsUpgrade(#[from] NeedsUpgrade),
     /// Another one has the name.
     #[error(
         "{kind} `{name}` already exists: choose another name, or update its content with `shoal {kind} \
@@ -110,7 +106,6 @@ pub fn create(
     if state.payload_named(spec.kind, &spec.name).is_some() {
         return Err(PayloadError::NameTaken { kind: spec.kind, name: spec.name.to_string() });
     }
-    node_support::require(state, spec.name.is_extended().then(|| format!("name `{}`", spec.name)))?;
     let payload = Payload::new(id, spec, content, now);
     let expect = vec![Expect { object: ObjectId::Payload(id), version: 0 }];
     Ok(Transaction { expect, changes: vec![Change::PutPayload(Box::new(payload))] })

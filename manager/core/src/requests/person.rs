@@ -1,10 +1,7 @@
 //! Adds and removes users, and rotates and expires their tokens.
 
-use super::node_support::{self, NeedsUpgrade};
 use crate::state::{State, Transaction};
-use proto::model::{
-    Cluster, PersonId, Timestamp, TokenDigest, User, cluster::RELEASES_LEVEL, user::TokenExpiry,
-};
+use proto::model::{Cluster, PersonId, Timestamp, TokenDigest, User, user::TokenExpiry};
 
 /// The most people a cluster has: all of them are written with each change of one.
 pub const PEOPLE_MAX: usize = 1_000;
@@ -12,14 +9,6 @@ pub const PEOPLE_MAX: usize = 1_000;
 /// Says why a person can't be added or removed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PersonError {
-    /// Part of the cluster runs a version that does not support the request.
-    #[error(transparent)]
-    NeedsUpgrade(#[from] NeedsUpgrade),
-    /// The managers cannot store an option yet.
-    #[error(
-        "token expiry and stack patterns need feature level {RELEASES_LEVEL}: upgrade all managers first"
-    )]
-    Unsupported,
     /// Someone has the name.
     #[error("user `{0}` already exists: choose another name, or remove that user first")]
     NameTaken(String),
@@ -43,8 +32,6 @@ pub fn add(state: &State, person: User, now: Timestamp) -> Result<Transaction, P
     if cluster.people.len() >= PEOPLE_MAX {
         return Err(PersonError::TooMany);
     }
-    check_level(cluster, &person)?;
-    node_support::check_names(state, person.stacks.iter().chain([&person.name]), [])?;
     let mut changed = Cluster::clone(cluster);
     changed.people.insert(person.id, person);
     Ok(Transaction::of_cluster(changed, now))
@@ -73,7 +60,6 @@ pub fn rotate(
     let old = find(cluster, named)?;
     let lifetime_ms = lifetime_ms.or(old.expiry.map(|expiry| expiry.lifetime_ms)).unwrap_or(0);
     let user = User { id, token, expiry: TokenExpiry::after(lifetime_ms, now), ..old.clone() };
-    check_level(cluster, &user)?;
     let mut changed = Cluster::clone(cluster);
     changed.people.remove(&old.id);
     changed.people.insert(id, user.clone());
@@ -98,13 +84,6 @@ fn find<'a>(cluster: &'a Cluster, named: &str) -> Result<&'a User, PersonError> 
     let found =
         cluster.people.values().find(|user| user.name.as_str() == named || user.id.to_string() == named);
     found.ok_or_else(|| PersonError::NotFound(named.chars().take(80).collect()))
-}
-
-fn check_level(cluster: &Cluster, user: &User) -> Result<(), PersonError> {
-    if cluster.feature_level < RELEASES_LEVEL && (user.expiry.is_some() || !user.stack_prefixes.is_empty()) {
-        return Err(PersonError::Unsupported);
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -147,14 +126,6 @@ mod tests {
         harness.apply(&rotation);
         assert_eq!([valid(&harness.state, &old), valid(&harness.state, &new)], [[false; 2], [true; 2]]);
         assert_eq!(new.expiry.unwrap().at, Timestamp(200));
-    }
-
-    #[test]
-    fn an_expiry_needs_all_managers_upgraded() {
-        let mut harness = TestHarness::new();
-        harness.edit_cluster(|cluster| cluster.feature_level = RELEASES_LEVEL - 1);
-        let user = User { expiry: TokenExpiry::after(100, harness.now), ..person(1, "ci") };
-        assert_eq!(add(&harness.state, user, harness.now), Err(PersonError::Unsupported));
     }
 
     #[test]

@@ -53,7 +53,7 @@ fn field_of(error: &ServiceError) -> Field {
         | NoIngress
         | NoWayForPorts
         | Route(RouteError::EdgePort(_)) => field::PUBLISH,
-        RoutesUnsupported(_) | NoIngressForRoutes | Route(_) => field::ROUTE,
+        NoIngressForRoutes | Route(_) => field::ROUTE,
         IngressAttached(_) | Alias(_) | NetworkGone(_) => field::NETWORK,
         FixedAddress(_) => field::NETWORK.child("ipv4_address").labeled("ipv4_address"),
         NoWayToHost => field::HOST,
@@ -67,8 +67,7 @@ fn field_of(error: &ServiceError) -> Field {
         NotAllowed(error) => error.field().unwrap_or(NO_FIELD),
         LoginUnknown | NoConnections | ClientsUnseen => field::AUTOSCALE,
         ScaledByLoad { .. } => field::REPLICAS,
-        NeedsUpgrade(_)
-        | OutOfSequence { .. }
+        OutOfSequence { .. }
         | BeingRemoved(_)
         | NeedsRoute(_)
         | EdgeService

@@ -15,7 +15,7 @@ use crate::{
 };
 use proto::{
     convert::check_request_options,
-    model::{Route, Service, ServiceSpec, Timestamp, cluster::check_ingress_level},
+    model::{Route, Service, ServiceSpec, Timestamp},
 };
 use std::sync::Arc;
 
@@ -61,7 +61,6 @@ fn servable(state: &State, spec: ServiceSpec) -> Result<ServiceSpec, ServiceErro
         return Err(ServiceError::EdgeTask);
     }
     if !spec.routes.is_empty() {
-        check_ingress_level(state.cluster().map_or(0, |cluster| cluster.feature_level))?;
         // A redirect needs it too, for the proxies' own ports.
         if networks::ingress(state).is_none() {
             return Err(ServiceError::NoIngressForRoutes);
@@ -73,7 +72,6 @@ fn servable(state: &State, spec: ServiceSpec) -> Result<ServiceSpec, ServiceErro
     {
         return Err(RouteError::NoZone(route.host.clone()).into());
     }
-    // All other fields of the routes' feature level need a route, so they cannot be stored below it either.
     check_request_options(&spec).map_err(ServiceError::NeedsRoute)?;
     Ok(spec)
 }

@@ -6,7 +6,6 @@ use super::{
     fixed_address::{self, FixedAddressError},
     followers::{self, FollowerError},
     needs::{self, Leaving},
-    node_support::{self, NeedsUpgrade},
     policy::{self, NotAllowed},
     ports,
     reservations::{self, BeyondLimit},
@@ -19,7 +18,6 @@ use crate::{
     queries::{
         backups,
         budget::{self, Stuck},
-        features::stores_reasons,
     },
     state::{
         Change, Expect, ObjectId, State, Transaction,
@@ -33,16 +31,13 @@ use crate::{
 };
 use proto::model::{
     MinAvailable, NetworkId, PayloadKind, Problems, PublishedPort, RolloutReason, Service, ServiceId,
-    ServiceSpec, Timestamp, cluster::IngressUnsupported, edge::EDGE_SERVICE,
+    ServiceSpec, Timestamp, edge::EDGE_SERVICE,
 };
 use std::mem::discriminant;
 
 /// Says why a service can't be made or changed as asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ServiceError {
-    /// Part of the cluster runs a version that does not support the request.
-    #[error(transparent)]
-    NeedsUpgrade(#[from] NeedsUpgrade),
     /// Another service has the name.
     #[error("name `{0}` is already in use by another service: choose another one, or update that service")]
     NameTaken(String),
@@ -102,9 +97,6 @@ pub enum ServiceError {
          NAME`, or publish with mode=host"
     )]
     NoIngress,
-    /// The cluster's feature level is too low for routes.
-    #[error("--route: {0}")]
-    RoutesUnsupported(#[from] IngressUnsupported),
     /// The proxies would have no network to the tasks.
     #[error(
         "--route: the cluster has no ingress network: create one with `shoal network create --ingress NAME`"
@@ -300,11 +292,9 @@ pub(super) fn create_with(
         return Err(ServiceError::NameTaken(spec.name.to_string()));
     }
     let spec = claims.resolved(state, spec)?;
-    let mut spec = autoscale::settled(state, None, spec)?;
-    client_data::resolve(state, None, &mut spec);
+    let spec = autoscale::settled(state, None, spec)?;
     check_budget(&spec)?;
     reservations::check(None, &spec)?;
-    node_support::check_service(state, None, &spec)?;
     if matches!(claims, Claims::Checked) {
         followers::check(state, &spec)?;
     }
@@ -369,10 +359,9 @@ pub(super) fn update_to(
     let spec = cron::resumed(&service.spec, claims.resolved(state, spec)?);
     let mut spec = autoscale::settled(state, Some(service), spec)?;
     volume_passwords::keep(&service.spec, &mut spec);
-    client_data::resolve(state, Some(&service.spec), &mut spec);
+    client_data::resolve(&service.spec, &mut spec);
     check_budget(&spec)?;
     reservations::check(Some(&service.spec), &spec)?;
-    node_support::check_service(state, Some(&service.spec), &spec)?;
     followers::check_canary(&service.spec, &spec)?;
     // A deployment is checked as a whole.
     if matches!(claims, Claims::Checked) {
@@ -437,7 +426,7 @@ pub fn control(
     match control {
         Control::Pause => {
             let mut paused = updater::pause(service, now)?;
-            if let Some(rollout) = paused.rollout.as_mut().filter(|_| stores_reasons(state)) {
+            if let Some(rollout) = paused.rollout.as_mut() {
                 rollout.reason.get_or_insert(RolloutReason::PausedByUser);
             }
             Ok(put(service.version, paused))

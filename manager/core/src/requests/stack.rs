@@ -2,10 +2,10 @@
 
 pub use super::stack_removal::{Removed, remove, remove_source};
 use super::{
-    autoscale, followers, network, node_support,
+    autoscale, followers, network,
     route::Claims,
     service::{self, ServiceError},
-    stack_anonymous_volumes, stack_kept, stack_kernel_options, stack_payloads,
+    stack_anonymous_volumes, stack_kept, stack_payloads,
     stack_removal::check_leaving,
     stack_sent_paths,
 };
@@ -163,9 +163,6 @@ pub(crate) fn apply_selected(
         problems.add("STACK", format!("stack `{}` is being removed: try again in a moment", stack.spec.name));
         return Err(problems);
     }
-    if known.is_none() {
-        problems.take("STACK", node_support::check_names(state, [&spec.name], []));
-    }
     let mut work = Work {
         scratch: state.clone(),
         transaction: Transaction::default(),
@@ -179,7 +176,6 @@ pub(crate) fn apply_selected(
             .collect(),
     };
     let mut spec = spec;
-    let records_kernel_options = stack_kernel_options::drop_unsupported(state, &mut spec);
     for network in &spec.networks {
         work.network(&spec.name, network, ids);
     }
@@ -243,14 +239,13 @@ pub(crate) fn apply_selected(
         leaving,
         removing: false,
         leaving_payloads,
-        records_kernel_options,
+        records_kernel_options: true,
     };
     let same = |known: &Arc<Stack>| {
         known.spec == stack.spec
             && known.waiting == stack.waiting
             && known.leaving == stack.leaving
             && known.leaving_payloads == stack.leaving_payloads
-            && known.records_kernel_options == stack.records_kernel_options
     };
     if !known.is_some_and(same) {
         let expect = Expect { object: ObjectId::Stack(id), version: known.map_or(0, |stack| stack.version) };
@@ -376,14 +371,8 @@ impl Work {
         spec.client_data.clone_from(&present.spec.client_data);
         // Tasks replaced by force are not to be replaced again.
         spec.task.force_update = present.spec.task.force_update.wrapping_add(reruns.into());
-        let is_recorded = self.scratch.stack_named(stack).is_some_and(|it| it.records_kernel_options);
         stack_anonymous_volumes::inherit(&mut spec, &present.spec);
-        let mounts = stack_anonymous_volumes::defer_adoptions(&mut spec, &present.spec);
-        stack_kernel_options::defer(&mut spec, &present, former.filter(|_| is_recorded));
         stack_sent_paths::follow(&self.scratch, &mut spec, &present);
-        if spec.needs_new_tasks(&present.spec) {
-            spec.task.container.mounts = mounts;
-        }
         // Docker has it that asking again resumes.
         let paused = [RolloutState::Paused, RolloutState::RollbackPaused];
         let is_paused = present.rollout.as_ref().is_some_and(|rollout| paused.contains(&rollout.state));

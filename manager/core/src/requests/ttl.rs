@@ -12,7 +12,6 @@ use crate::{
 };
 use proto::model::{
     Name, Problems, Stack, Timestamp,
-    cluster::RELEASES_LEVEL,
     stack::{StackTtl, stack_of},
 };
 use std::time::Duration;
@@ -23,9 +22,6 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(600);
 /// Why a stack cannot get a TTL.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TtlError {
-    /// The managers cannot store it yet.
-    #[error("--ttl needs feature level {RELEASES_LEVEL}: upgrade all managers first")]
-    Unsupported,
     /// A mistaken name must not schedule the removal of a permanent stack.
     #[error("stack {0} is permanent, and only a new stack can get a TTL: omit --ttl, or use another name")]
     Permanent(Name),
@@ -64,9 +60,6 @@ pub fn renew(
 }
 
 fn check_new(state: &State, name: &Name) -> Result<(), TtlError> {
-    if state.cluster().is_none_or(|cluster| cluster.feature_level < RELEASES_LEVEL) {
-        return Err(TtlError::Unsupported);
-    }
     // Docker's client creates services, but no stack object.
     let has_services = state.services().any(|service| stack_of(&service.spec.labels) == Some(name.as_str()));
     if has_services || state.stack_named(name).is_some() {

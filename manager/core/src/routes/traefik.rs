@@ -4,12 +4,9 @@
 
 use crate::state::State;
 use proto::{
-    model::{Route, ServiceSpec, StackSpec, cluster::ROUTE_OPTIONS_LEVEL},
+    model::{Route, ServiceSpec, StackSpec},
     traefik::{self, Translation},
 };
-
-/// The service label with which a service that predates [`ROUTE_OPTIONS_LEVEL`] opts in to the labels of that level.
-const OPT_IN_LABEL: &str = "shoal.traefik.extended";
 
 /// Returns whether the cluster translates Traefik's labels.
 pub(crate) fn translates_labels(state: &State) -> bool {
@@ -51,7 +48,7 @@ pub(super) fn translation(state: &State, spec: &ServiceSpec) -> Translation {
     translation_among(state, spec, state.services().filter(|it| !it.removing).map(|it| &*it.spec))
 }
 
-/// Translates a service's labels. One that predates [`ROUTE_OPTIONS_LEVEL`] keeps the older rules until it opts in.
+/// Translates a service's labels.
 fn translation_among<'a>(
     state: &State,
     spec: &'a ServiceSpec,
@@ -60,21 +57,7 @@ fn translation_among<'a>(
     let Some(cluster) = state.cluster().filter(|_| translates_labels(state)) else {
         return Translation::default();
     };
-    let extended = traefik::translate_in_stack(spec, services, !cluster.dns.zones.is_empty());
-    if cluster.feature_level < ROUTE_OPTIONS_LEVEL {
-        let reason = format!("it needs feature level {ROUTE_OPTIONS_LEVEL}: upgrade all managers first");
-        return traefik::limit_to_basic(spec, extended, &reason);
-    }
-    let created_at = state.service_named(&spec.name).map(|service| service.created_at);
-    let is_older =
-        created_at.zip(cluster.basic_labels_until).is_some_and(|(created, until)| created <= until);
-    if is_older && spec.labels.get(OPT_IN_LABEL).is_none_or(|value| value != "true") {
-        let reason = format!(
-            "its labels were not supported when the service was created: to publish it, add the service label {OPT_IN_LABEL}=true"
-        );
-        return traefik::limit_to_basic(spec, extended, &reason);
-    }
-    extended
+    traefik::translate_in_stack(spec, services, !cluster.dns.zones.is_empty())
 }
 
 #[cfg(test)]
@@ -82,10 +65,8 @@ mod tests {
     use super::*;
     use crate::{
         requests::service::update_keeping_routes,
-        routes::warnings,
         testing::{TestHarness, node, service},
     };
-    use std::time::Duration;
 
     fn compressed(name: &str) -> ServiceSpec {
         let mut spec = service(name).build();
@@ -123,24 +104,18 @@ mod tests {
     }
 
     #[test]
-    fn an_upgrade_publishes_no_router_of_an_existing_service_until_it_opts_in() {
+    fn a_migration_publishes_no_router_that_an_older_release_skipped() {
         let mut harness = TestHarness::new();
         harness.add(node(1).manager());
         harness.create(service("first").route("first.test", 80));
-        harness
-            .edit_cluster(|cluster| (cluster.feature_level, cluster.spec.edge.traefik_labels) = (12, true));
         let old = harness.create(service("old"));
         harness.update(old, |spec| spec.labels = compressed("old").labels);
-        harness.pass();
-        assert!(harness.state.cluster().unwrap().feature_level >= ROUTE_OPTIONS_LEVEL);
-        harness.now = harness.now + Duration::from_secs(1);
-        harness.update(old, |spec| spec.task.force_update += 1);
+        harness
+            .edit_cluster(|cluster| (cluster.feature_level, cluster.spec.edge.traefik_labels) = (12, true));
+        harness.settle();
+        assert_eq!(harness.state.cluster().unwrap().feature_level, proto::feature_level::FEATURE_LEVEL);
         assert!(!harness.service(old).spec.is_routed());
-        assert!(warnings(&harness.state, &["old".parse().unwrap()])[0].contains(OPT_IN_LABEL));
-
-        let new = harness.create(service("new"));
-        harness.update(new, |spec| spec.labels = compressed("new").labels);
-        harness.update(old, |spec| _ = spec.labels.insert(OPT_IN_LABEL.into(), "true".into()));
-        assert!([old, new].iter().all(|id| harness.service(*id).spec.routes[0].compress));
+        harness.update(old, |spec| spec.task.force_update += 1);
+        assert!(harness.service(old).spec.routes[0].compress);
     }
 }

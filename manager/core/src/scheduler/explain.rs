@@ -67,7 +67,6 @@ pub(super) fn reads_alike(
         | Unfit::Paused
         | Unfit::Disconnected
         | Unfit::Data
-        | Unfit::Outdated
         | Unfit::NoTunnelKey
         | Unfit::Platform
         | Unfit::Runtime(_)
@@ -157,18 +156,6 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
                 first.map(|(left, follower, unfit)| format!(" ({})", describe(&unfit, &[&left], &follower)));
             format!("unfit for its follower {name}{}", why.unwrap_or_default())
         }
-        Unfit::Outdated if need.spec.task.follows.is_some() || need.spec.task.container.has_hooks() => {
-            format!("too old for shared namespaces or hooks: upgrade {}", one_or_more("it", "them"))
-        }
-        Unfit::Outdated if need.spec.task.container.kernel.is_some() => {
-            format!("too old for a domain name or cgroup options: upgrade {}", one_or_more("it", "them"))
-        }
-        Unfit::Outdated
-            if need.spec.task.container.has_project_files() || !need.spec.sent_paths().is_empty() =>
-        {
-            format!("too old for project files: upgrade {}", one_or_more("it", "them"))
-        }
-        Unfit::Outdated => format!("too old for routes: upgrade {}", one_or_more("it", "them")),
         Unfit::NoTunnelKey => format!("{} no WireGuard key registered", one_or_more("has", "have")),
         Unfit::Platform => {
             let wanted: Vec<String> = need.spec.task.platforms.iter().map(ToString::to_string).collect();

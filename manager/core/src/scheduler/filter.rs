@@ -67,8 +67,6 @@ pub(super) enum Unfit<'a> {
     Data,
     /// Its disks or its memory are nearly full.
     Pressure,
-    /// Its feature level is too low for the service.
-    Outdated,
     /// It cannot take part in encrypted overlay networks.
     NoTunnelKey,
     Platform,
@@ -173,7 +171,6 @@ pub(super) fn reasons<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Vec<Unfit
     let of_node = state(room, need)
         .into_iter()
         .chain(data(room, need))
-        .chain(outdated(room, need))
         .chain(tunnel_key(room, need))
         .chain(platform(room, need))
         .chain(runtime(room, need))
@@ -200,7 +197,6 @@ pub(super) fn check_node<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Result
     let unmet = || placement::first_unmet(room.node, &need.spec.task.constraints).map(Unfit::Constraint);
     state(room, need)
         .or_else(|| data(room, need))
-        .or_else(|| outdated(room, need))
         .or_else(|| tunnel_key(room, need))
         .or_else(|| platform(room, need))
         .or_else(|| runtime(room, need))
@@ -294,10 +290,6 @@ fn data<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
 fn hidden<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     let network = need.networks.iter().find(|network| hidden_by(network, room.node).is_some())?;
     Some(Unfit::Hidden(network.spec.name.as_str()))
-}
-
-fn outdated<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
-    placement::needs_upgrade(room.node, need.spec).then_some(Unfit::Outdated)
 }
 
 fn tunnel_key<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {

@@ -26,7 +26,6 @@ pub use view::{list, stack_of_webhook, version, view};
 use crate::state::{Change, State, records::sources::Source};
 use proto::model::{
     Name, User,
-    cluster::SOURCES_LEVEL,
     git::GitUrlError,
     variables::{STORED_BYTES_MAX, VariablesError},
 };
@@ -37,8 +36,6 @@ const SOURCES_MAX: usize = 1_000;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum SourceError {
-    #[error("the source of a stack needs feature level {SOURCES_LEVEL}: upgrade all managers first")]
-    Unsupported,
     #[error("the cluster has reached the limit of {SOURCES_MAX} stack sources: remove unused stacks")]
     TooMany,
     #[error("stack {0} is outside your stacks")]
@@ -88,9 +85,6 @@ pub enum SourceError {
 pub fn open(state: &State, user: Option<&User>, stack: &Name) -> Result<Source, SourceError> {
     if !is_visible(user, stack) {
         return Err(SourceError::OutOfScope(stack.clone()));
-    }
-    if !state.has_level(SOURCES_LEVEL) {
-        return Err(SourceError::Unsupported);
     }
     if state.stack_named(stack).is_some_and(|it| it.removing) {
         return Err(SourceError::Removing(stack.clone()));

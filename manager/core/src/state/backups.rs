@@ -3,12 +3,13 @@
 use super::{
     ObjectId, Refusal, State,
     invariants::replication::awaits_replication,
+    levels::STORAGE_LEVEL,
     records::{
         backups::{BackupChange, BackupSet, ClusterCopy, Location, Operation, Phase, VolumeBackups},
         volumes::{Status, VolumeRecord},
     },
 };
-use proto::model::{NodeId, cluster::STORAGE_LEVEL};
+use proto::model::NodeId;
 use std::{cmp::Reverse, sync::Arc};
 
 /// How many finished operations are kept of each class: scheduled or not, with leftovers or without.

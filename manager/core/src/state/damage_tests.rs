@@ -28,7 +28,7 @@ fn entries() -> Vec<Vec<u8>> {
 proptest! {
     #[test]
     fn garbled_snapshots_are_survived(
-        bytes in damaged(samples::LEVELS.map(|level| samples::golden("level", level)).collect()),
+        bytes in damaged(samples::LEVELS.map(|level| samples::golden("level", level)).to_vec()),
     ) {
         read_frugally(&bytes, |bytes| {
             let Ok(image) = rmp_serde::from_slice::<StateSnapshot>(bytes) else { return };

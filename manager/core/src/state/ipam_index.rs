@@ -9,10 +9,9 @@ use super::{
     ObjectId, Refusal, State,
     derived::tasks::holds_node,
     invariants::addresses::{is_host, is_usable},
+    levels::FIXED_ADDRESS_LEVEL,
 };
-use proto::model::{
-    NetworkId, NodeId, NodeLease, Service, ServiceId, Task, TaskId, cluster::FIXED_ADDRESS_LEVEL,
-};
+use proto::model::{NetworkId, NodeId, NodeLease, Service, ServiceId, Task, TaskId};
 use serde::{Deserialize, Serialize};
 use std::{fmt, net::Ipv4Addr};
 
@@ -73,8 +72,7 @@ impl State {
     ) -> Result<(), Refusal> {
         let known = self.network(network).ok_or(Refusal::NotFound(ObjectId::Network(network)))?;
         // A task's fixed address may be outside the IP range.
-        let may_be_fixed = matches!(wanted_by, IpamOwner::Task(_))
-            && self.cluster().is_some_and(|cluster| cluster.feature_level >= FIXED_ADDRESS_LEVEL);
+        let may_be_fixed = matches!(wanted_by, IpamOwner::Task(_)) && self.has_level(FIXED_ADDRESS_LEVEL);
         let is_valid = match may_be_fixed {
             true => is_host(known, number),
             false => is_usable(known, number),

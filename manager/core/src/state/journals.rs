@@ -6,15 +6,15 @@
 use super::{
     Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample, level_9_sample,
     level_11_sample, level_12_sample, level_13_sample, level_14_sample,
-    samples::{FIRST_RELEASED_LEVEL, audit_event, golden, lost_fields, write_on_demand},
+    samples::{audit_event, golden, lost_fields, write_on_demand},
 };
 use crate::{
     requests::{connection, network, payload, stack as stacks},
     testing::{TestHarness, network_in, node, service, stack},
 };
-use proto::model::{
-    NetworkSpec, NodeState, NodeStatus, Roll,
-    cluster::{BUILDS_LEVEL, FEATURE_LEVEL, NODE_ACCESS_LEVEL},
+use proto::{
+    feature_level::FEATURE_LEVEL,
+    model::{NetworkSpec, NodeState, NodeStatus, Roll},
 };
 use serde::{
     Deserialize, Serialize,
@@ -30,8 +30,7 @@ struct Journal {
 }
 
 /// The feature levels that have a golden journal, each with its number of `Change` variants.
-const JOURNALS: &[(u32, usize)] =
-    &[(6, 31), (7, 39), (8, 39), (9, 40), (10, 40), (11, 40), (12, 46), (13, 53), (14, 54)];
+const JOURNALS: &[(u32, usize)] = &[(7, 39), (12, 46), (13, 53), (14, 54), (15, 54)];
 
 /// Builds a journal that contains every `Change` variant.
 fn eventful() -> Journal {
@@ -140,9 +139,7 @@ fn what_earlier_programs_have_written_makes_the_state_that_they_had() {
     for &(level, variants) in JOURNALS {
         let bytes = golden("journal", level);
         let journal: Journal = rmp_serde::from_slice(&bytes).unwrap();
-        if level >= FIRST_RELEASED_LEVEL {
-            assert_eq!(lost_fields(&bytes, &journal), [""; 0], "level {level}");
-        }
+        assert_eq!(lost_fields(&bytes, &journal), [""; 0], "level {level}");
         let Journal { before, transactions, after } = journal;
         assert_eq!(kinds(&transactions).len(), variants, "level {level}: {:?}", kinds(&transactions));
         let mut replayed = State::from_image(before).unwrap();
@@ -150,11 +147,8 @@ fn what_earlier_programs_have_written_makes_the_state_that_they_had() {
             replayed.apply(transaction).unwrap();
         }
         assert_eq!(replayed.cluster().unwrap().feature_level, level);
-        assert_eq!(replayed.cluster().unwrap().spec.node_access, level >= NODE_ACCESS_LEVEL, "level {level}");
-        assert_eq!(
-            replayed.cluster().unwrap().spec.build_constraints.len(),
-            usize::from(level >= BUILDS_LEVEL)
-        );
+        assert_eq!(replayed.cluster().unwrap().spec.node_access, level >= 12, "level {level}");
+        assert_eq!(replayed.cluster().unwrap().spec.build_constraints.len(), usize::from(level >= 12));
         let replayed = State::from_image(replayed.to_image()).unwrap();
         assert_eq!(replayed, State::from_image(after).unwrap(), "level {level}");
     }

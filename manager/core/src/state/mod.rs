@@ -38,7 +38,9 @@ mod level_7_sample;
 mod level_8_sample;
 #[cfg(test)]
 mod level_9_sample;
+mod levels;
 mod loads;
+mod migrate;
 mod part;
 mod query;
 pub mod records;

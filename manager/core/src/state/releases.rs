@@ -5,15 +5,10 @@ use super::{
     apply::put,
     records::releases::{History, Progress, Release},
 };
-use proto::model::{Payload, ServiceSpec, Stack, StackId, cluster::RELEASES_LEVEL, stack::stack_of};
+use proto::model::{Payload, ServiceSpec, Stack, StackId, stack::stack_of};
 use std::sync::Arc;
 
 impl State {
-    /// Returns whether the cluster's feature level has releases.
-    pub fn records_releases(&self) -> bool {
-        self.cluster().is_some_and(|cluster| cluster.feature_level >= RELEASES_LEVEL)
-    }
-
     /// Returns a stack's releases, oldest first.
     pub fn releases(&self, stack: StackId) -> &[Arc<Release>] {
         self.history(stack).map_or(&[], |history| &history.releases)

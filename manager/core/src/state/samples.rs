@@ -7,22 +7,16 @@ use super::{
     level_11_sample, level_12_sample, level_13_sample, level_14_sample,
 };
 use crate::testing::{TestHarness, network_in, node, service, stack};
-use proto::model::{
-    ManagerStatus, NodeId, PersonId, TaskState, Timestamp, TokenDigest, User, UserRole,
-    cluster::{BUILDS_LEVEL, FEATURE_LEVEL, INGRESS_LEVEL, NODE_ACCESS_LEVEL, REASONS_LEVEL},
-};
 use proto::testing::StoredValue;
-use serde::{Deserialize, Serialize};
-use std::{
-    ops::RangeInclusive,
-    path::{Path, PathBuf},
+use proto::{
+    feature_level::FEATURE_LEVEL,
+    model::{ManagerStatus, NodeId, PersonId, TaskState, Timestamp, TokenDigest, User, UserRole},
 };
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
 
-/// The feature levels that must have a golden state.
-pub(super) const LEVELS: RangeInclusive<u32> = 5..=FEATURE_LEVEL;
-
-/// The first released feature level. Fields stored at this level or later must not be renamed or dropped.
-pub(super) const FIRST_RELEASED_LEVEL: u32 = 7;
+/// The released feature levels, and the current one.
+pub(super) const LEVELS: [u32; 5] = [7, 12, 13, 14, FEATURE_LEVEL];
 
 /// A state with objects of every kind.
 fn sample() -> State {
@@ -187,8 +181,8 @@ fn states_of_earlier_programs_are_read_whole() {
         let bytes = golden("level", level);
         let state = read(&bytes);
         assert_eq!(state.cluster().unwrap().feature_level, level);
-        assert_eq!(state.cluster().unwrap().spec.node_access, level >= NODE_ACCESS_LEVEL, "level {level}");
-        assert_eq!(state.cluster().unwrap().spec.build_constraints.len(), usize::from(level >= BUILDS_LEVEL));
+        assert_eq!(state.cluster().unwrap().spec.node_access, level >= 12, "level {level}");
+        assert_eq!(state.cluster().unwrap().spec.build_constraints.len(), usize::from(level >= 12));
         let names: Vec<String> = state.services().map(|service| service.spec.name.to_string()).collect();
         for name in ["web", "agent", "report", "db"] {
             assert!(names.iter().any(|known| known == name), "level {level}: {name} is missing in {names:?}");
@@ -198,29 +192,19 @@ fn states_of_earlier_programs_are_read_whole() {
             (4, 1, 1 + usize::from(level >= 13) + usize::from(level >= 14))
         );
         assert_eq!(state.networks().count(), 3);
-        // Level 6 added users and the audit log.
-        let known = usize::from(level >= 6);
-        assert_eq!((state.cluster().unwrap().people.len(), state.audit(0).count()), (known, known));
+        assert_eq!((state.cluster().unwrap().people.len(), state.audit(0).count()), (1, 1));
         assert!(state.tasks().count() >= 9 && state.tasks().any(|task| !task.addresses.is_empty()));
         let again = rmp_serde::to_vec_named(&state.to_image()).unwrap();
         assert_eq!(read(&again), state, "level {level}");
-        if level >= FIRST_RELEASED_LEVEL {
-            assert_eq!(lost_fields(&bytes, &state.to_image()), [""; 0], "level {level}");
-            level_7_sample::assert_present(&state);
-        }
-        if level >= 8 {
+        assert_eq!(lost_fields(&bytes, &state.to_image()), [""; 0], "level {level}");
+        level_7_sample::assert_present(&state);
+        if level >= 12 {
             level_8_sample::assert_present(&state);
-        }
-        if level >= 9 {
             level_9_sample::assert_present(&state);
-        }
-        if level >= 11 {
             level_11_sample::assert_present(&state);
-        }
-        if level >= INGRESS_LEVEL {
             level_12_sample::assert_present(&state);
         }
-        if level >= REASONS_LEVEL {
+        if level >= 13 {
             level_13_sample::assert_present(&state);
         }
         if level >= 14 {

@@ -17,8 +17,7 @@ use super::{
     records::volumes::{Contents, Status, VolumeRecord},
 };
 use proto::model::{
-    Name, NodeId, REVISIONS_MAX, ServiceId, ServiceSpec, SlotKey, Task, TaskId, cluster::HOMES_LEVEL,
-    stack::stack_of,
+    Name, NodeId, REVISIONS_MAX, ServiceId, ServiceSpec, SlotKey, Task, TaskId, stack::stack_of,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, sync::Arc};
@@ -129,24 +128,14 @@ impl State {
     /// Notes where a slot has its data once its task runs. One that is not wanted any more tells nothing: another may run
     /// elsewhere by now.
     pub(super) fn note_home(&mut self, task: TaskId) {
-        // Older programs would not.
-        if self.cluster().is_some_and(|cluster| cluster.feature_level >= HOMES_LEVEL)
-            && let Some(task) =
-                self.task(task).filter(|task| is_live(task) && !is_fenced(self, task)).cloned()
+        if let Some(task) = self.task(task).filter(|task| is_live(task) && !is_fenced(self, task)).cloned()
             && (self.records_volumes() || kept_volumes(&task.spec.task).next().is_some())
         {
-            self.settle_down(&task);
+            self.bind_volumes(&task);
         }
     }
 
-    /// Notes the same of all tasks, once every program does so. Of those of a slot the newest counts.
-    pub(super) fn note_all_homes(&mut self) {
-        let mut ran: Vec<_> = self.tasks().filter(|task| task.status.running_at.is_some()).cloned().collect();
-        ran.sort_by_key(|task| (task.created_at, task.id));
-        ran.iter().for_each(|task| self.settle_down(task));
-    }
-
-    fn settle_down(&mut self, task: &Task) {
+    fn bind_volumes(&mut self, task: &Task) {
         for claim in self.claims(&task.spec).filter(|claim| claim.binds) {
             if self.records_volumes() || !is_host_path(claim.source) {
                 self.bind(task, claim.source);

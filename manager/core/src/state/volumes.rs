@@ -3,7 +3,7 @@
 use super::{
     State,
     derived::{
-        claims::{has_data, is_host_path, mounted_name, named_sources},
+        claims::{is_host_path, mounted_name, named_sources},
         nodes::is_available,
         tasks::{holds_node, is_live, runs},
         volume_usage::{is_mounted, owner_of_new_copy, tasks_on_copy},
@@ -11,11 +11,7 @@ use super::{
     invariants::replication::may_convert_first,
     records::volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord},
 };
-use proto::model::{
-    Id, MountKind, NodeId, ServiceSpec, SlotKey, Task, TaskId, TaskState,
-    cluster::{STORAGE_LEVEL, VOLUMES_LEVEL},
-    stack::stack_of,
-};
+use proto::model::{Id, MountKind, NodeId, ServiceSpec, SlotKey, Task, TaskId, TaskState, stack::stack_of};
 use std::sync::Arc;
 
 impl State {
@@ -40,28 +36,6 @@ impl State {
     /// Returns a node's copy of a volume or host path.
     pub fn volume(&self, name: &str, node: NodeId) -> Option<&VolumeRecord> {
         self.volumes.get(&(name.to_owned(), node)).map(AsRef::as_ref)
-    }
-
-    /// Returns whether the cluster has reached a feature level.
-    pub fn has_level(&self, level: u32) -> bool {
-        self.cluster().is_some_and(|cluster| cluster.feature_level >= level)
-    }
-
-    /// Returns whether the cluster's feature level has volume records.
-    pub fn records_volumes(&self) -> bool {
-        self.has_level(VOLUMES_LEVEL)
-    }
-
-    /// Returns false for a node that is too old to report host paths, where a directory and an NFS mount look the same.
-    pub(crate) fn probes_paths(&self, node: NodeId) -> bool {
-        let description = self.node(node).and_then(|node| node.description.as_ref());
-        description.is_none_or(|description| description.feature_level >= VOLUMES_LEVEL)
-    }
-
-    /// Returns false if the cluster or a node is too old to treat host directories as volumes.
-    pub(crate) fn manages_directories(&self, node: NodeId) -> bool {
-        let description = self.node(node).and_then(|node| node.description.as_ref());
-        self.has_level(STORAGE_LEVEL) && description.is_none_or(|it| it.feature_level >= STORAGE_LEVEL)
     }
 
     pub(super) fn change_volume(&mut self, change: &VolumeChange) {
@@ -205,51 +179,6 @@ impl State {
                         && self.claims(&task.spec).any(|it| it.source == source && it.creates),
                     ..copy.clone()
                 });
-            }
-        }
-    }
-
-    /// Fills the records and binds the host paths of existing tasks, when the cluster reaches [`VOLUMES_LEVEL`].
-    pub(super) fn record_existing_volumes(&mut self) {
-        let has_run = |task: &&Arc<Task>| has_data(&task.spec) && task.status.running_at.is_some();
-        let mut tasks: Vec<Arc<Task>> = self.tasks().filter(has_run).cloned().collect();
-        tasks.sort_by_key(|task| {
-            std::cmp::Reverse((task.service, task.slot, is_live(task), task.created_at, task.id))
-        });
-        tasks.dedup_by_key(|task| (task.service, task.slot));
-        for task in &tasks {
-            // The volumes are bound already, unless the user has left them.
-            let paths = self.claims(&task.spec).filter(|claim| claim.binds && is_host_path(claim.source));
-            let mut volumes = self.claims(&task.spec).filter(|claim| !is_host_path(claim.source));
-            let is_at_home = self.homes_of(&task.spec, task.slot).any(|(_, node)| Some(node) == task.node);
-            if is_live(task) || is_at_home || volumes.next().is_none() {
-                self.record_copies(task);
-                paths.for_each(|claim| self.bind(task, claim.source));
-            }
-        }
-        for (name, node) in self.bound_copies() {
-            if let Some(node) = self.node(node).filter(|_| self.volume(&name, node).is_none()) {
-                let (owner, new) = (owner_of_new_copy(self, &name, None), VolumeRecord::new(&name, node));
-                self.put_volume(VolumeRecord {
-                    owner,
-                    status: Status::Used,
-                    contents: Contents::Data,
-                    ..new
-                });
-            }
-        }
-        // Specs do not show which volumes are `external`, so all count as such until their stack is deployed again.
-        for copy in self.volumes().filter(|copy| !is_host_path(&copy.name)).cloned().collect::<Vec<_>>() {
-            self.put_volume(VolumeRecord { is_declared_external: true, ..copy });
-        }
-    }
-
-    /// Binds running tasks to the volumes that are host directories, when the cluster reaches the level at which those hold tasks.
-    pub(super) fn bind_existing_devices(&mut self) {
-        let has_run = |task: &&Arc<Task>| is_live(task) && task.status.running_at.is_some();
-        for task in self.tasks().filter(has_run).cloned().collect::<Vec<_>>() {
-            for claim in self.claims(&task.spec).filter(|claim| claim.is_device && claim.binds) {
-                self.bind(&task, claim.source);
             }
         }
     }

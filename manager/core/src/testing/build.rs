@@ -1,13 +1,16 @@
 //! Builders whose defaults are what most tests want.
 
-use proto::model::{
-    Autoscale, Availability, Cluster, ClusterId, ClusterSpec, Confinement, ContainerSpec, DesiredState,
-    EndpointMode, Follows, ImageUpdates, JobConfig, JoinTokens, ManagerStatus, Mount, MountKind,
-    NetworkAttachment, NetworkId, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus, Payload,
-    PayloadUse, PlacementStrategy, PortProtocol, Preemption, Priority, PublishedPort, RestartPolicy, Role,
-    RolloutConfig, RolloutOrder, RootCa, Route, Schedule, ServiceId, ServiceMode, ServiceSpec, SlotKey, Task,
-    TaskId, TaskNetwork, TaskSpec, TaskStatus, Timestamp, cluster::FEATURE_LEVEL, parse_device_choices,
-    parse_generic_resources, payload::PAYLOAD_MODE, stack::STACK_LABEL,
+use proto::{
+    feature_level::FEATURE_LEVEL,
+    model::{
+        Autoscale, Availability, Cluster, ClusterId, ClusterSpec, Confinement, ContainerSpec, DesiredState,
+        EndpointMode, Follows, ImageUpdates, JobConfig, JoinTokens, ManagerStatus, Mount, MountKind,
+        NetworkAttachment, NetworkId, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus,
+        Payload, PayloadUse, PlacementStrategy, PortProtocol, Preemption, Priority, PublishedPort,
+        RestartPolicy, Role, RolloutConfig, RolloutOrder, RootCa, Route, Schedule, ServiceId, ServiceMode,
+        ServiceSpec, SlotKey, Task, TaskId, TaskNetwork, TaskSpec, TaskStatus, Timestamp,
+        parse_device_choices, parse_generic_resources, payload::PAYLOAD_MODE, stack::STACK_LABEL,
+    },
 };
 use std::{collections::BTreeMap, net::Ipv4Addr, num::NonZeroU16, sync::Arc, time::Duration};
 

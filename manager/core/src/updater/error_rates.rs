@@ -10,7 +10,7 @@ use crate::state::{
 };
 use proto::model::{
     FailureAction, Rollout, RolloutConfig, RolloutState, Service, ServiceId, SlotProgress, Timestamp,
-    cluster::RELEASES_LEVEL, rollout::MAX_ERROR_RISE,
+    rollout::MAX_ERROR_RISE,
 };
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -109,7 +109,7 @@ impl ErrorRates {
             versions.follow(service);
             let change = match versions.cause(service).and_then(|cause| fail(state, service, &cause, now)) {
                 Some(failed) => Some(Change::PutService(Box::new(failed))),
-                None => versions.change_of_wait(state, service, now),
+                None => versions.change_of_wait(service, now),
             };
             let Some(change) = change else { continue };
             transactions.push(Transaction {
@@ -137,10 +137,9 @@ impl Versions {
     }
 
     /// Returns the change of [`Rollout::awaits_responses`], if one is due.
-    fn change_of_wait(&self, state: &State, service: &Service, now: Timestamp) -> Option<Change> {
+    fn change_of_wait(&self, service: &Service, now: Timestamp) -> Option<Change> {
         let (rollout, config) = (judged_update(service)?, &service.spec.update);
-        let may_wait = state.cluster()?.feature_level >= RELEASES_LEVEL
-            && config.monitor == RolloutConfig::default().monitor
+        let may_wait = config.monitor == RolloutConfig::default().monitor
             && config.failure_action != FailureAction::Continue
             && config.max_error_rise != Some(100);
         let has_too_few =

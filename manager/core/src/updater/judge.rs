@@ -1,17 +1,11 @@
 //! What is done when too many slots of a rollout have failed.
 
 use super::{revisions, view::View, watched_image::failure_action};
-use crate::{
-    queries::features::stores_reasons,
-    state::{
-        Change, State,
-        derived::{health_grace::has_starting_writer, tasks::is_live},
-    },
+use crate::state::{
+    Change, State,
+    derived::{health_grace::has_starting_writer, tasks::is_live},
 };
-use proto::{
-    legacy_errors,
-    model::{FailureAction, Rollout, RolloutReason, RolloutState, TaskReason, Timestamp},
-};
+use proto::model::{FailureAction, Rollout, RolloutReason, RolloutState, TaskReason, Timestamp};
 
 /// The reason why an update pauses although its failure action is a rollback.
 pub(super) const WRITER_KEPT: &str =
@@ -27,7 +21,7 @@ pub(super) fn judge(state: &State, view: &View<'_>, now: Timestamp) -> Option<Ch
         (true, Some(min)) => {
             (format!("too few running tasks: none became safe to stop in time (--min-available {min})"), None)
         }
-        _ if has_failed => (cause(state, view), reason(state, view).filter(|_| stores_reasons(state))),
+        _ if has_failed => (cause(state, view), reason(state, view)),
         _ => return None,
     };
     let action = match failure_action(service, config) {
@@ -93,7 +87,7 @@ fn cause(state: &State, view: &View<'_>) -> String {
 }
 
 fn reason(state: &State, view: &View<'_>) -> Option<RolloutReason> {
-    match legacy_errors::task_reason(&state.task(view.culprit?)?.status)? {
+    match state.task(view.culprit?)?.status.reason? {
         TaskReason::PullingImage | TaskReason::PullFailed => Some(RolloutReason::PullFailed),
         TaskReason::WaitingForTask | TaskReason::ConnectFailed | TaskReason::NotListening => None,
     }

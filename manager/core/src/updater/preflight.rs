@@ -24,7 +24,7 @@ use crate::{
 use proto::model::{
     ContainerSpec, DesiredState, FailureAction, IdSource, Mount, MountKind, NodeId, Probe, ProbeKind,
     RolloutConfig, RolloutOrder, Service, ServiceSpec, SlotKey, SlotProgress, Task, TaskId, TaskNetwork,
-    TaskSpec, TaskState, TaskStatus, Timestamp, cluster::RELEASES_LEVEL,
+    TaskSpec, TaskState, TaskStatus, Timestamp,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -48,8 +48,7 @@ pub(super) fn applies(
     config: &RolloutConfig,
     slot: &SlotTasks<'_>,
 ) -> bool {
-    state.cluster().is_some_and(|cluster| cluster.feature_level >= RELEASES_LEVEL)
-        && config.failure_action != FailureAction::Continue
+    config.failure_action != FailureAction::Continue
         && !service.spec.task.edge
         && slot.live().any(|task| runs(state, task))
         && slot::newest_current(slot, service).is_none()

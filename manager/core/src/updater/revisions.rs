@@ -6,7 +6,6 @@ use super::{
 };
 use proto::{
     convert::registry_of,
-    legacy_errors,
     model::{
         BegunSlots, PreviousSpec, REVISIONS_MAX, RegistryLogin, Revision, RevisionMark, Rollout,
         RolloutReason, RolloutState, Service, ServiceSpec, Timestamp,
@@ -182,7 +181,7 @@ fn restored(
     // The same one is held once.
     let spec = if spec == *target.spec { target.spec.clone() } else { Arc::new(spec) };
     let (revision, revisions) = next(service, target.revision, cause.as_ref(), now);
-    let reason = cause.as_ref().and_then(|cause| legacy_errors::rollout_reason(cause.reason, &cause.message));
+    let reason = cause.as_ref().and_then(|cause| cause.reason);
     Service {
         registry_login: login(service, &spec),
         image_watch: gone_back(service, &spec, reason),

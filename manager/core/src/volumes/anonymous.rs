@@ -31,16 +31,12 @@ pub(crate) fn pending_adoption<'a>(
 }
 
 /// Returns a warning if the next task of a service, placed within `location`, cannot adopt its predecessor's volumes.
-///
-/// This is no error, because the deployment succeeded before 0.4, and discarded the same data.
 pub(super) fn missed_adoption(state: &State, spec: &ServiceSpec, location: &Location<'_>) -> Option<String> {
     let (_, last) = adoption_source(state, spec, first_slot(spec))?;
     let node = last.node?;
     let returns = location.required.as_ref().is_some_and(|(_, nodes)| nodes.contains(&node));
-    let cause = if returns && state.manages_directories(node) {
+    let cause = if returns {
         return None;
-    } else if returns {
-        "runs a version before 0.4"
     } else if !is_available(state, node) {
         "is down, drained or removed"
     } else if state.node(node).is_some_and(|it| it.spec.availability == Availability::Pause) {

@@ -102,7 +102,7 @@ fn locate_one<'a>(sharing: &Sharing<'a>, spec: &ServiceSpec, slot: SlotKey) -> R
         location.require(state, &shown(source, &spec.name, slot), [node].into())?;
     }
     // A binding wins over the claims that were added since: waiting would stop a service that has its data.
-    if location.required.is_some() || !state.records_volumes() {
+    if location.required.is_some() {
         return Ok(location);
     }
     let mut abandoned = Nodes::new();
@@ -292,14 +292,10 @@ impl Search<'_, '_> {
         }
     }
 
-    /// Returns the nodes that were seen to have a source, and if there are any, those that are too old to be probed.
+    /// Returns the nodes that were seen to have a source.
     fn sources(&self, keep: impl Fn(&VolumeRecord) -> bool) -> Nodes {
         let state = self.sharing.state;
-        let mut nodes = self.copies(|copy| copy.is_observed && !copy.is_lost(state) && keep(copy));
-        if !nodes.is_empty() {
-            nodes.extend(state.nodes().map(|node| node.id).filter(|&node| !state.probes_paths(node)));
-        }
-        nodes
+        self.copies(|copy| copy.is_observed && !copy.is_lost(state) && keep(copy))
     }
 
     /// Returns the nodes of the matching copies that the service may use.

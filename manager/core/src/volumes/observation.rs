@@ -12,7 +12,7 @@ use crate::{
         records::volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord, hostname},
     },
 };
-use proto::model::{Node, NodeId, Timestamp, cluster::STORAGE_LEVEL};
+use proto::model::{Node, NodeId, Timestamp};
 use std::collections::BTreeSet;
 
 /// The number of a node's records that are kept for host paths which no service mounts. A deployment probes its paths before it
@@ -45,7 +45,7 @@ pub fn observe(
     asked_paths: &BTreeSet<String>,
     found: Vec<Observation>,
 ) -> Transaction {
-    let Some(node) = state.node(node).filter(|_| state.records_volumes()) else {
+    let Some(node) = state.node(node) else {
         return transaction(Vec::new());
     };
     let names: BTreeSet<&str> = found.iter().map(|found| found.name.as_str()).collect();
@@ -99,13 +99,12 @@ fn updated(state: &State, node: &Node, known: Option<&VolumeRecord>, found: Obse
     if has_failed_over(state, &record) {
         return record;
     }
-    let host_contents = found.host_contents.filter(|_| state.has_level(STORAGE_LEVEL));
-    if host_contents.is_some() {
+    if found.host_contents.is_some() {
         record.storage = Storage::HostDirectory;
     } else if record.storage == Storage::HostDirectory {
         record.storage = Storage::Named;
     }
-    let contents = host_contents.unwrap_or(found.contents);
+    let contents = found.host_contents.unwrap_or(found.contents);
     // Removing the stack and recreating its directory is how a user starts over.
     if record.is_host_directory()
         && contents == Contents::Empty

@@ -5,9 +5,7 @@ use crate::state::{
     Change, State,
     records::volumes::{Contents, ProjectPath, ProjectPaths},
 };
-use proto::model::{
-    Mount, MountKind, Name, cluster::VOLUMES_LEVEL, project_files::volume_name, stack::stack_of,
-};
+use proto::model::{Mount, MountKind, Name, project_files::volume_name, stack::stack_of};
 
 /// A request to record a location that the stack does not use.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,9 +26,6 @@ pub fn current(state: &State, stack: &Name) -> ProjectPaths {
 
 /// Returns the change that adds `new` to the current locations, if one is needed. `state` includes the deployment.
 pub fn record(state: &State, stack: &Name, new: ProjectPaths) -> Result<Option<Change>, ForeignLocation> {
-    if state.cluster().is_none_or(|cluster| cluster.feature_level < VOLUMES_LEVEL) {
-        return Ok(None);
-    }
     let mut paths = current(state, stack);
     for (path, location) in new {
         // An admin's next deployment mounts whatever is recorded, so an operator must not be free to choose it.

@@ -31,9 +31,6 @@ use std::collections::BTreeSet;
 /// Why a copy cannot be adopted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VolumeError {
-    /// The cluster's feature level is too low.
-    #[error("the cluster does not record volumes yet: upgrade all managers")]
-    Unsupported,
     /// An operation is using the volume.
     #[error(transparent)]
     Busy(#[from] Busy),
@@ -117,9 +114,6 @@ pub fn adopt(
     node: NodeId,
     stack: Option<String>,
 ) -> Result<Transaction, VolumeError> {
-    if !state.records_volumes() {
-        return Err(VolumeError::Unsupported);
-    }
     check_idle(state, name)?;
     if state.backups().is_retiring(name, node) {
         return Err(VolumeError::Retiring(name.to_owned()));

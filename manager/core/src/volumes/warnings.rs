@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub fn warnings(state: &State, services: &[Name]) -> Vec<String> {
     let specs = services.iter().filter_map(|name| state.service_named(name)).map(|service| &*service.spec);
     let specs: Vec<&ServiceSpec> = specs.filter(|spec| claims(spec).next().is_some()).collect();
-    if specs.is_empty() || !state.records_volumes() {
+    if specs.is_empty() {
         return Vec::new();
     }
     let sharing = Sharing::of(state);

@@ -16,10 +16,7 @@ use manager_core::{
 };
 use pki::{JoinToken, imported_root::settle_roots};
 use proto::{
-    model::{
-        Cluster,
-        cluster::{check_build_constraints, check_node_access},
-    },
+    model::Cluster,
     wire::{
         self, GetClusterRequest, GetJoinTokensRequest, JoinTokensResponse, RotateJoinTokenRequest,
         UpdateClusterRequest,
@@ -42,13 +39,6 @@ impl ControlService {
         let spec = spec.ok_or_else(|| Status::invalid_argument("the request has no settings"))?;
         let cluster = cluster_of(&self.state().await?)?;
         let mut spec = spec.read_over(&cluster.spec).map_err(of_problems)?;
-        check_node_access(spec.node_access, cluster.feature_level)
-            .map_err(|error| Status::failed_precondition(format!("--node-access: {error}")))?;
-        check_build_constraints(spec.build_constraints.len(), cluster.feature_level)
-            .map_err(|error| Status::failed_precondition(format!("--build-constraint: {error}")))?;
-        spec.log_retention
-            .check_level(cluster.feature_level)
-            .map_err(|error| Status::failed_precondition(format!("--log-retention: {error}")))?;
         settle_roots(&mut spec.external_cas, Some(cluster.signing_root())).map_err(of_problems)?;
         if spec.external_cas != cluster.spec.external_cas {
             signers::check(&cluster, &spec).map_err(of_signers)?;

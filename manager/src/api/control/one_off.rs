@@ -44,8 +44,7 @@ impl ControlService {
     ) -> Result<Transaction, Status> {
         let source = find::service(state, &request.service).map_err(of_find)?;
         service::check_not_edge(source).map_err(of_service)?;
-        let spec = one_off::spec(state, source, id, request)
-            .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        let spec = one_off::spec(state, source, id, request);
         // The conversion validates the values from the request.
         ServiceSpec::try_from(wire::ServiceSpec::from(&spec)).map_err(of_problems)?;
         let logins = source.registry_login.iter().map(|login| (spec.name.clone(), login.clone())).collect();

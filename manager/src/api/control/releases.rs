@@ -5,10 +5,8 @@ use crate::{
     clock::{Clock, RandomIds},
     consensus::store::ProposeError,
     rpc::status::{of_find, of_propose},
-    volume_backups::of_backup,
 };
 use manager_core::{
-    backups::BackupError,
     queries::find,
     releases::{self, RollbackError, Started},
     sources,
@@ -18,7 +16,7 @@ use manager_core::{
     },
 };
 use proto::{
-    model::{Name, StackService, cluster::STORAGE_LEVEL},
+    model::{Name, StackService},
     wire::{
         self, ApplyStackResponse, ListReleasesRequest, ListReleasesResponse, RollbackStackRequest, release,
     },
@@ -60,7 +58,6 @@ impl ControlService {
                     stack.spec.name
                 )));
             }
-            require_support(&state)?;
             let started =
                 releases::rollback(&state, stack, to, origin.clone(), &mut RandomIds, self.clock.now());
             let started = started.map_err(|error| match error {
@@ -122,20 +119,7 @@ impl ControlService {
                 "invalid release snapshot: use the ID that `shoal stack snapshot` prints",
             ));
         }
-        if !id.is_empty() && !self.store.snapshot().has_level(STORAGE_LEVEL) {
-            return Err(of_backup(BackupError::NoStackOperations));
-        }
         Ok(id)
-    }
-}
-
-/// Rejects a request that needs releases if the cluster records none.
-pub(super) fn require_support(state: &State) -> Result<(), Status> {
-    match state.records_releases() {
-        true => Ok(()),
-        false => Err(Status::failed_precondition(
-            "the cluster does not record releases yet: upgrade every manager to 0.3",
-        )),
     }
 }
 

@@ -265,7 +265,7 @@ pub(super) fn checked(
 ) -> Result<ServiceSpec, Status> {
     let mut spec = spec.ok_or_else(|| Status::invalid_argument("the request has no service"))?;
     spec.resolve_routes(present);
-    manager_core::requests::default_order::resolve(state, present, &mut spec);
+    manager_core::requests::default_order::resolve(present, &mut spec);
     let mut problems = Problems::default();
     addresses::find_networks(state, &mut spec, &mut problems);
     payload_uses::find(state, &mut spec, &mut problems);

@@ -136,9 +136,6 @@ impl ControlService {
             let names: Vec<Name> = spec.services.iter().map(|one| one.spec.name.clone()).collect();
             let images = spec.services.iter().map(|one| requested_image(&one.spec, &logins)).collect();
             let name = spec.name.clone();
-            if rollback_on_failure {
-                releases::require_support(&state)?;
-            }
             let deployment =
                 Deployment { spec, contents, logins: logins.clone(), origin: origin.clone(), options };
             let started = deploy(&state, deployment, &ids, self.clock.now()).map_err(of_refusals)?;
@@ -343,7 +340,7 @@ fn checked(
     for service in wanted.services.iter_mut().filter_map(|service| service.spec.as_mut()) {
         let present = service.name.parse::<Name>().ok().and_then(|name| state.service_named(&name));
         service.resolve_routes(present.map(|present| &*present.spec));
-        manager_core::requests::default_order::resolve(state, present.map(|it| &*it.spec), service);
+        manager_core::requests::default_order::resolve(present.map(|it| &*it.spec), service);
         let mut found = Problems::default();
         addresses::find_networks_or(state, &to_be_made, service, &mut found);
         stack_payloads::find(state, payloads, service, &mut found);

@@ -9,12 +9,7 @@ use manager_core::{
     volumes::project_paths,
 };
 use proto::{
-    model::{
-        DesiredState, Name, NodeId, UserRole,
-        cluster::{STORAGE_LEVEL, VOLUMES_LEVEL},
-        project_files::volume_name,
-        stack::stack_of,
-    },
+    model::{DesiredState, Name, NodeId, UserRole, project_files::volume_name, stack::stack_of},
     wire::{
         InspectProjectRequest, InspectProjectResponse, NodeQuery, NodeQueryResult, ProjectNode, ProjectPath,
         ProjectQuery, ProjectService,
@@ -84,9 +79,9 @@ impl InventoryService {
             .into_iter()
             .map(|(path, it)| (path, ProjectPath { source: it.source, is_file: it.is_file }));
         Ok(InspectProjectResponse {
-            // An older node cannot report its host paths, so a volume could hide data that it has.
-            is_supported: all_have_level(&state, VOLUMES_LEVEL),
-            delivers_files: all_have_level(&state, STORAGE_LEVEL),
+            // Clients of 0.4 send no project files without these.
+            is_supported: true,
+            delivers_files: true,
             unchecked,
             paths: paths.collect(),
             stored_digests: project_files::stored(&state, &stack).into_iter().map(String::from).collect(),
@@ -103,11 +98,6 @@ fn running(state: &State, node: NodeId, stack: &str) -> BTreeSet<String> {
     live.filter(|task| stack_of(&task.spec.labels) == Some(stack))
         .map(|task| task.spec.name.to_string())
         .collect()
-}
-
-fn all_have_level(state: &State, wanted: u32) -> bool {
-    let nodes = state.nodes().filter_map(|node| Some(node.description.as_ref()?.feature_level));
-    nodes.chain(state.cluster().map(|cluster| cluster.feature_level)).all(|level| level >= wanted)
 }
 
 /// Whether a node is open to a service. The deployment rejects invalid constraints.

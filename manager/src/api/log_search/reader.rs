@@ -2,7 +2,7 @@
 
 use super::Search;
 use crate::dispatcher::{LogFailure, LogSubscription};
-use manager_core::log_search::{Input, Newest, can_search, complete_source, hostname, source_of};
+use manager_core::log_search::{Input, Newest, complete_source, hostname, source_of};
 use proto::{
     log_cursor::LogCursor,
     model::{NodeState, TaskId},
@@ -86,9 +86,6 @@ impl Reader {
     }
 
     async fn search_node(&mut self, request: SearchLogsRequest) -> Result<(), LogFailure> {
-        if !can_search(&self.search.state(), self.input.node) {
-            return Err(LogFailure::Outdated);
-        }
         let demand =
             LogDemand { search: Some(request), stacks: self.search.stacks.clone(), ..LogDemand::default() };
         let mut subscription = self.subscribe(demand).await?;

@@ -2,7 +2,7 @@
 
 use manager_core::{alerts, authz, state::State};
 use proto::{
-    model::{Node, NodeDescription, NodeId, NodeState, Timestamp, User, cluster::VOLUMES_LEVEL},
+    model::{Node, NodeId, NodeState, Timestamp, User},
     wire::{HealthSignals, NodeSignals},
 };
 
@@ -15,12 +15,9 @@ pub(super) struct Reports {
     pub silent: Vec<NodeId>,
 }
 
-/// Returns whether a node is ready, and new enough to have signals and history. Until its upgrade is finalized, a node of this
-/// version advertises an earlier level.
+/// Returns whether a node is ready, and so has signals and history.
 pub(super) fn can_report(node: &Node) -> bool {
-    let is_current =
-        |it: &NodeDescription| it.feature_level >= VOLUMES_LEVEL || it.version == env!("CARGO_PKG_VERSION");
-    node.status.state == NodeState::Ready && node.description.as_ref().is_some_and(is_current)
+    node.status.state == NodeState::Ready
 }
 
 /// A caller's part of the cluster.

@@ -1,7 +1,10 @@
 //! Raft pre-vote, which openraft 0.9 lacks: the queries that managers exchange before one campaigns.
 
 use super::{FailureDetector, failure_detector::LeaderProbe, rollback_guard::RollbackGuard};
-use crate::consensus::raft::{MEASUREMENT_TIMEOUT, Member, Network, Raft, RaftId, entry_id};
+use crate::consensus::{
+    raft::PeerLevels,
+    raft::{MEASUREMENT_TIMEOUT, Member, Network, Raft, RaftId, entry_id},
+};
 use futures::{StreamExt, stream::FuturesUnordered};
 use manager_core::cluster::{
     elections::{Leader, is_majority, would_vote},
@@ -9,6 +12,7 @@ use manager_core::cluster::{
 };
 use openraft::ServerState;
 use proto::{
+    feature_level::FEATURE_LEVEL,
     model::NodeId,
     wire::{CanvassRequest, CanvassResponse, raft_client::RaftClient},
 };
@@ -59,6 +63,8 @@ pub struct PreVoter {
     asked: Arc<Mutex<Option<Instant>>>,
     /// What it has forgotten.
     pub(super) memory: RollbackGuard,
+    /// The check of other managers' versions.
+    pub(crate) peer_levels: PeerLevels,
 }
 
 /// What another manager answers.
@@ -69,8 +75,6 @@ pub(super) enum PreVoteResponse {
     Would(bool),
     /// Nothing, as its process does not run.
     Gone,
-    /// That it does not know the question: it is older.
-    Older,
     /// Nothing.
     Silent,
 }
@@ -80,7 +84,7 @@ pub(super) type Groups = Vec<BTreeSet<RaftId>>;
 
 impl PreVoter {
     /// A member of this group.
-    pub fn new(me: RaftId, raft: Raft, network: Network) -> Self {
+    pub fn new(me: RaftId, raft: Raft, network: Network, peer_levels: PeerLevels) -> Self {
         Self {
             me,
             raft,
@@ -89,6 +93,7 @@ impl PreVoter {
             resigns: Arc::default(),
             asked: Arc::default(),
             memory: RollbackGuard::default(),
+            peer_levels,
         }
     }
 
@@ -98,6 +103,7 @@ impl PreVoter {
         let leads = self.leads();
         let theirs = (last_term, last_leader, last_index);
         CanvassResponse {
+            feature_level: FEATURE_LEVEL,
             leads,
             would_vote: !leads
                 && would_vote(
@@ -178,7 +184,15 @@ impl PreVoter {
         let (last_term, last_leader, last_index) = self.last();
         let addr = self.network.addresses.own().to_owned();
         let promises = self.network.promises.told();
-        CanvassRequest { from: self.me, last_term, last_leader, last_index, addr, promises }
+        CanvassRequest {
+            from: self.me,
+            last_term,
+            last_leader,
+            last_index,
+            addr,
+            promises,
+            feature_level: FEATURE_LEVEL,
+        }
     }
 
     /// Looks for another member at an address. If it is there, both know from then on where the other one is.
@@ -206,11 +220,11 @@ impl PreVoter {
             return PreVoteResponse::Silent;
         };
         match result.map(tonic::Response::into_inner) {
+            Ok(answer) if self.peer_levels.check(answer.feature_level).is_err() => PreVoteResponse::Silent,
             Ok(answer) => {
                 self.network.promises.hear(answer.promises);
                 if answer.leads { PreVoteResponse::Leads } else { PreVoteResponse::Would(answer.would_vote) }
             }
-            Err(status) if status.code() == Code::Unimplemented => PreVoteResponse::Older,
             Err(status) if is_refused(&status) => PreVoteResponse::Gone,
             Err(_) => PreVoteResponse::Silent,
         }
@@ -236,11 +250,12 @@ impl PreVoter {
             return false;
         };
         let Ok(mut client) = self.network.client(id, &member) else { return false };
-        let request = CanvassRequest { from: self.me, ..CanvassRequest::default() };
+        let request =
+            CanvassRequest { from: self.me, feature_level: FEATURE_LEVEL, ..CanvassRequest::default() };
         match timeout(self.extend(CANVASS_TIME_MAX), client.canvass(request)).await {
             Ok(Ok(answer)) => !answer.into_inner().is_member,
-            // Nobody listens to it any more; or the other one is older, and does not know the question.
-            Ok(Err(status)) => matches!(status.code(), Code::PermissionDenied | Code::Unimplemented),
+            // This manager is fenced.
+            Ok(Err(status)) => status.code() == Code::PermissionDenied,
             Err(_) => false,
         }
     }
@@ -278,7 +293,6 @@ impl PreVoter {
             match answer {
                 PreVoteResponse::Leads => return self.signs.heard(),
                 PreVoteResponse::Gone | PreVoteResponse::Would(_) => break LeaderProbe::Gone(Instant::now()),
-                PreVoteResponse::Older => break LeaderProbe::Silent,
                 // The connection has ended, perhaps with the process.
                 PreVoteResponse::Silent => again.reset_after(ASK_PAUSE),
             }
@@ -311,8 +325,6 @@ impl PreVoter {
                 backers.insert(id);
                 Some(true)
             }
-            // An older manager goes by its own lease when it is asked for its vote.
-            PreVoteResponse::Older => Some(true),
             PreVoteResponse::Would(false) | PreVoteResponse::Gone | PreVoteResponse::Silent => Some(false),
         };
         let limit = self.extend(CANVASS_TIME_MAX);

@@ -81,7 +81,7 @@ fn with_promises() -> Vec<Vec<u8>> {
     vec![
         CanvassRequest { from: 7, addr, promises: promises.clone(), ..Default::default() }.encode_to_vec(),
         CanvassResponse { leads: true, promises: promises.clone(), ..Default::default() }.encode_to_vec(),
-        RaftMessage { payload: vec![200; 30], to: 7, promises }.encode_to_vec(),
+        RaftMessage { payload: vec![200; 30], to: 7, promises, ..Default::default() }.encode_to_vec(),
     ]
 }
 

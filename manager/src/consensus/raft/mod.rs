@@ -14,6 +14,7 @@ mod latency;
 mod network;
 mod older_program;
 mod packed;
+mod peer_levels;
 mod promises;
 mod runtime;
 #[cfg(test)]
@@ -32,6 +33,7 @@ pub use latency::Latencies;
 pub(crate) use latency::MEASUREMENT_TIMEOUT;
 pub use network::Network;
 pub use older_program::{OlderProgram, check_state};
+pub use peer_levels::PeerLevels;
 pub use promises::{Promises, entry_id, vote_id};
 pub use service::RaftService;
 pub use settings::settings;

@@ -21,7 +21,10 @@ use openraft::{
     },
 };
 use pki::transport::DialError;
-use proto::wire::{RaftMessage, raft_client::RaftClient};
+use proto::{
+    feature_level::FEATURE_LEVEL,
+    wire::{RaftMessage, raft_client::RaftClient},
+};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     collections::BTreeMap,
@@ -161,7 +164,12 @@ impl PeerChannel {
     {
         let payload =
             rmp_serde::to_vec_named(request).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
-        let message = RaftMessage { payload, to: self.target, promises: self.network.promises.told() };
+        let message = RaftMessage {
+            payload,
+            to: self.target,
+            promises: self.network.promises.told(),
+            feature_level: FEATURE_LEVEL,
+        };
         let client = self.network.client(self.target, &self.member);
         let client = client.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
         let sent = Instant::now();

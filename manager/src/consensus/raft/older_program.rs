@@ -6,7 +6,7 @@
 use super::TypeConfig;
 use manager_core::state::{Change, State};
 use openraft::{Entry, EntryPayload};
-use proto::model::cluster::FEATURE_LEVEL;
+use proto::feature_level::FEATURE_LEVEL;
 
 /// Says why this program can't take part in the group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -105,6 +105,7 @@ impl raft_server::Raft for RaftService {
     async fn canvass(&self, request: Request<CanvassRequest>) -> Result<Response<CanvassResponse>, Status> {
         let node = self.node_of(caller_of(&request)?)?;
         let mut request = request.into_inner();
+        self.check_level(request.feature_level)?;
         self.check(node, Some(request.from))?;
         self.voter.hear(std::mem::take(&mut request.promises)).await;
         // Whoever hears no leader asks, as one does that has moved and is called at its old address.
@@ -165,7 +166,8 @@ impl RaftService {
         message: RaftMessage,
     ) -> Result<T, Status> {
         let node = self.node_of(caller)?;
-        let RaftMessage { payload, to, promises } = message;
+        let RaftMessage { payload, to, promises, feature_level } = message;
+        self.check_level(feature_level)?;
         if to != 0 && to != self.voter.me {
             // What the former one had acknowledged this one may not have: the leader would take that for a broken promise.
             return Err(Status::unavailable("the manager at this address now has a different Raft ID"));
@@ -207,7 +209,12 @@ impl RaftService {
         Ok(())
     }
 
-    /// Refuses entries, which come again and again.
+    /// Rejects an outdated manager. openraft pauses only after `Unavailable`.
+    fn check_level(&self, level: u32) -> Result<(), Status> {
+        self.voter.peer_levels.check(level).map_err(|outdated| Status::unavailable(outdated.to_string()))
+    }
+
+    /// Rejects entries that need a newer binary, and logs that once.
     fn too_old(&self, older: OlderProgram) -> Status {
         self.told.call_once(|| error!("this manager cannot replicate the Raft log: {older}"));
         Status::unavailable(older.to_string())

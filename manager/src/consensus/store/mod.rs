@@ -10,6 +10,7 @@ use entry_size::Part;
 use futures::future::BoxFuture;
 use manager_core::{
     authz::Denied,
+    cluster::features,
     state::{Refusal, State, Transaction},
 };
 use openraft::{
@@ -156,6 +157,7 @@ impl Store {
         self.settle().await?;
         let passed = tokio::time::timeout(PROPOSAL_TIME_MAX, self.barrier.pass()).await;
         passed.unwrap_or(Err(ProposeError::Unconfirmed))?;
+        self.migrate().await?;
         Ok(self.snapshot())
     }
 
@@ -195,7 +197,22 @@ impl Store {
         Box::pin(self.propose_parts(batch))
     }
 
+    /// Commits the migration of an older release's state, if one is due. No rule may decide on that state, or write to it.
+    async fn migrate(&self) -> Result<(), ProposeError> {
+        while let Some(migration) = features::migration(&self.latest()) {
+            for part in entry_size::parted([Written::new(migration)].into_iter(), ENTRY_BYTES) {
+                match self.propose_part(part).await {
+                    // Another caller may have been first.
+                    Ok(_) | Err(ProposeError::Refused(Refusal::Stale { .. })) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(())
+    }
+
     async fn propose_parts(&self, batch: Batch) -> Result<u64, ProposeError> {
+        self.migrate().await?;
         let state = self.latest();
         let batch = match &self.author {
             Some(author) if !batch.is_empty() => author.sign(&state, batch)?,

@@ -7,7 +7,6 @@ use super::{
     Vault, VaultError,
     vault::{replace, wipe},
 };
-use crate::recovery::has_database;
 use std::{fs::OpenOptions, io, path::Path};
 use storage::sealed::{DATA_KEY_BYTES, DataKey, SealError, read_private};
 
@@ -26,10 +25,6 @@ pub(crate) fn database_key(dir: &Path, vault: &Vault) -> Result<DataKey, VaultEr
             key.map(DataKey::from_bytes).ok_or(VaultError::Damaged { path })
         }
         Err(SealError::ReadKey { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
-            // An earlier program made this one, under the data key itself.
-            if has_database(dir) {
-                return vault.open();
-            }
             let key = DataKey::generate()?;
             let sealed = vault.seal(PURPOSE, key.expose())?;
             replace(&path, &sealed).map_err(|source| VaultError::Write { path, source })?;

@@ -1,4 +1,4 @@
-//! The blob section of a backup with images (format 2), and streaming reads of backups of any format.
+//! The blob section of a backup with images , and streaming reads of backups of any format.
 //!
 //! The section has every blob of the state's catalog, ordered by digest. Each is split into chunks of up to 64 KiB, and all
 //! chunks form one STREAM with a nonce of its own. The state gives the digests and sizes, so the section needs no framing and no
@@ -221,11 +221,11 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_without_blobs_is_format_1_and_records_omitted_images() {
+    fn a_backup_without_blobs_records_omitted_images() {
         let (state, _) = state_with(&[10]);
         let (header, restored, blobs) =
             read_all(&seal(&state, &key(), Timestamp(7)).unwrap(), &key()).unwrap();
-        assert_eq!((header.format, header.omits_images, header.image_bytes()), (1, true, None));
+        assert_eq!((header.format, header.omits_images, header.image_bytes()), (2, true, None));
         assert!(restored == state && blobs.is_empty());
 
         let (state, blobs) = state_with(&[]);
@@ -233,9 +233,9 @@ mod tests {
             seal(&state, &key(), Timestamp(7)).unwrap(),
             seal_with_images(&state, &blobs, &key(), Timestamp(7)),
         ] {
-            let (header, header_bytes) = Header::read(&file).unwrap();
+            let (_, header_bytes) = Header::read(&file).unwrap();
             let text = String::from_utf8_lossy(&file[..header_bytes]);
-            assert!(header.format == 1 && !text.contains("images") && !text.contains("blobs"), "{text}");
+            assert!(!text.contains("images") && !text.contains("blobs"), "{text}");
         }
     }
 

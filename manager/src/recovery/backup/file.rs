@@ -2,9 +2,9 @@
 //!
 //! ```text
 //! shoal backup\n
-//! {"format":1,"cluster":"…",…}\n      readable without the key
+//! {"format":2,"cluster":"…",…}\n      readable without the key
 //! pieces of 64 KiB, each sealed       the state as a snapshot has it
-//! chunks of the catalog's blobs       in format 2 only; see `blobs`
+//! chunks of the catalog's blobs       optional; see `blobs`
 //! ```
 //!
 //! The pieces are sealed with XChaCha20-Poly1305 in the STREAM construction (Hoang, Reyhanitabar, Rogaway, Vizár 2015): none
@@ -20,13 +20,14 @@ use chacha20poly1305::{
     },
 };
 use manager_core::state::{State, StateSnapshot, StateSnapshotError};
-use proto::model::{ClusterId, Timestamp, cluster::FEATURE_LEVEL};
+use proto::{
+    feature_level::FEATURE_LEVEL,
+    model::{ClusterId, Timestamp},
+};
 use serde::{Deserialize, Serialize};
 
-/// The newest format, which is that of a backup with images.
+/// The format that is written. Format 1 has no blobs.
 pub(super) const FORMAT: u32 = 2;
-/// The format of a backup without blobs.
-const FORMAT_WITHOUT_BLOBS: u32 = 1;
 /// An upper bound of the magic line and the header together.
 pub(super) const HEADER_BYTES_MAX: u64 = 4096;
 const MAGIC: &[u8] = b"shoal backup\n";
@@ -147,7 +148,7 @@ pub(super) fn seal_with(
     let mut nonce = [0; NONCE];
     getrandom::fill(&mut nonce)?;
     let header = Header {
-        format: if blobs.is_some() { FORMAT } else { FORMAT_WITHOUT_BLOBS },
+        format: FORMAT,
         cluster: cluster.id,
         generation: cluster.generation.number,
         feature_level: cluster.feature_level,

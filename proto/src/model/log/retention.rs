@@ -3,7 +3,6 @@
 use crate::{
     byte_size::{self, SizeError},
     duration::{self, DurationError},
-    model::cluster::VOLUMES_LEVEL,
 };
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -31,9 +30,6 @@ pub enum LogRetentionError {
     /// An option is unknown or repeated.
     #[error("expected an age, max-size=SIZE or both, such as 7d,max-size=2g")]
     Form,
-    /// The cluster's feature level is too low to store it.
-    #[error("needs feature level {VOLUMES_LEVEL}, but the cluster has level {0}: upgrade all managers first")]
-    Unsupported(u32),
 }
 
 impl Default for LogRetention {
@@ -65,14 +61,6 @@ impl LogRetention {
         }
         Ok(Self { max_age_ms: age.unwrap_or(self.max_age_ms), max_bytes: size.unwrap_or(self.max_bytes) })
     }
-
-    /// Checks that a cluster at `feature_level` can store this value.
-    pub fn check_level(self, feature_level: u32) -> Result<(), LogRetentionError> {
-        if feature_level < VOLUMES_LEVEL && !self.is_default() {
-            return Err(LogRetentionError::Unsupported(feature_level));
-        }
-        Ok(())
-    }
 }
 
 impl fmt::Display for LogRetention {
@@ -103,13 +91,6 @@ mod tests {
         for text in ["", "7", "7d,", "7d,8d", "size=1g", "max-size=", "max-size=1g,max-size=2g"] {
             assert!(LogRetention::default().updated(text).is_err(), "{text}");
         }
-    }
-
-    #[test]
-    fn only_the_default_is_accepted_below_the_feature_level() {
-        let month = LogRetention::default().updated("30d").unwrap();
-        assert_eq!(month.check_level(12), Err(LogRetentionError::Unsupported(12)));
-        assert_eq!((month.check_level(13), LogRetention::default().check_level(12)), (Ok(()), Ok(())));
     }
 
     proptest! {

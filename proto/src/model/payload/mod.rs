@@ -91,10 +91,6 @@ pub struct ContentVersion {
     pub roll: Roll,
 }
 
-/// Former name of [`ContentVersion`].
-#[deprecated(note = "renamed to `ContentVersion`")]
-pub type Edition = ContentVersion;
-
 /// How a new content gets to the services that use a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Roll {

@@ -24,11 +24,6 @@ impl PayloadName {
     pub fn as_str(&self) -> &str {
         &self.0
     }
-
-    /// Whether versions before feature level 8 reject the name: it does not end with a letter or digit.
-    pub fn is_extended(&self) -> bool {
-        self.0.ends_with(['-', '_', '.'])
-    }
 }
 
 impl TryFrom<String> for PayloadName {

@@ -1,7 +1,6 @@
 //! Cron expressions, as robfig/cron reads them too: `@every 1h30m`, and a time zone before the rest.
 
 use super::zone::{Clock, ZoneName};
-use crate::duration;
 use croner::{
     Cron, CronDateTime,
     parser::{CronParser, FixedTimeRule, Seconds, Year},
@@ -89,14 +88,18 @@ fn parse(text: &str) -> Result<Times, String> {
         return Err(error.to_string());
     }
     match times.strip_prefix("@every ") {
-        Some(span) => match span.parse::<SignedDuration>().map(|span| span.as_secs()) {
-            Ok(seconds @ 1..) => Ok(Times::Every(seconds)),
-            Ok(_) | Err(_) => {
-                Err(format!("`{span}` is not a duration of at least 1s, in the units s, m, h, d and w"))
-            }
+        Some(span) => match interval_seconds(span) {
+            Some(seconds @ 1..) => Ok(Times::Every(seconds)),
+            _ => Err(format!("`{span}` is not a duration of at least 1s, in the units s, m, h, d and w")),
         },
         None => dated(times).map(|cron| Times::Dated(Box::new(cron))),
     }
+}
+
+/// Go's syntax has days and weeks here. jiff's also has units in words, such as `90seconds`.
+fn interval_seconds(span: &str) -> Option<i64> {
+    let go = crate::duration::parse_ms(span).ok().and_then(|ms| i64::try_from(ms / 1000).ok());
+    go.or_else(|| Some(span.parse::<SignedDuration>().ok()?.as_secs()))
 }
 
 fn dated(text: &str) -> Result<Cron, String> {
@@ -148,20 +151,11 @@ fn wrong_with(parser: &CronParser, text: &str) -> String {
     }
 }
 
-/// Rewrites an interval with days or weeks in hours. Managers up to release 0.3 parse the stored expression, and would never
-/// run one with those units.
-fn interval_in_hours(text: &str) -> Option<String> {
-    let (zone, span) = text.split_once("@every ").filter(|(_, span)| span.contains(['d', 'w']))?;
-    let hours = duration::go_text(duration::parse_ms(span).ok()?).replace("h0m0s", "h");
-    Some(format!("{zone}@every {hours}"))
-}
-
 impl FromStr for CronExpression {
     type Err = CronExpressionError;
 
     fn from_str(text: &str) -> Result<Self, CronExpressionError> {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        let text = interval_in_hours(&text).unwrap_or(text);
         match parse(&text) {
             _ if text.is_empty() => Err(CronExpressionError::Missing),
             Err(why) => Err(CronExpressionError::Malformed { text, why }),

@@ -47,19 +47,6 @@ fn expressions_mean_what_cron_makes_of_them() {
 }
 
 #[test]
-fn days_and_weeks_are_stored_as_hours_for_older_managers() {
-    for (text, stored) in [
-        ("@every 1d", "@every 24h"),
-        ("@every 1d10m", "@every 24h10m0s"),
-        ("TZ=Europe/Madrid @every 1w1.5d", "TZ=Europe/Madrid @every 204h"),
-        ("@every 90m", "@every 90m"),
-        ("@every 90seconds", "@every 90seconds"),
-    ] {
-        assert_eq!(text.parse::<CronExpression>().unwrap().to_string(), stored);
-    }
-}
-
-#[test]
 fn what_is_no_expression_or_zone_is_refused_with_what_would_be_right() {
     for wrong in [
         "",

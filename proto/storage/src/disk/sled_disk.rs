@@ -32,7 +32,7 @@ use super::{
     integrity::IntegrityMarker,
     layout::Stem,
     op,
-    opening::{FORMAT_ROW, open_journal, open_sled},
+    opening::{open_journal, open_sled},
     recent::Recent,
     rows::{self, Fault},
     wal::{JOURNAL_BYTES, Puts, Wal, payload},
@@ -41,9 +41,6 @@ use tracing::warn;
 
 /// The newest layout of rows that this program reads, and the one it writes.
 pub const DISK_FORMAT: u32 = 2;
-
-/// The layout of a database that was closed: earlier programs read it too, so that a node can go back to one.
-const CLOSED_FORMAT: u32 = 1;
 
 /// Batches of so many bytes go to the database at once, and take the journal's along, as the parts of a snapshot do. What hundreds
 /// of clients change at the same time is smaller.
@@ -113,10 +110,7 @@ impl SledDisk {
     /// Writes everything to the database, which needs no journal then.
     fn close(&self) -> Result<(), DiskError> {
         let Ok(mut state) = self.writing() else { return Ok(()) };
-        self.write(&mut state, Vec::new(), |reach, rows| {
-            reach.begin_epoch(None, rows);
-            rows.insert(FORMAT_ROW, &CLOSED_FORMAT.to_be_bytes());
-        })
+        self.write(&mut state, Vec::new(), |reach, rows| reach.begin_epoch(None, rows))
     }
 
     fn write(

@@ -1,24 +1,21 @@
-//! Upgrades from a release to the current binary. `deploy/check` builds the release, and sets `SHOAL_BIN_BEFORE` to its binary and
-//! `SHOAL_RELEASE_BEFORE` to its version.
+//! Rolling upgrades from the previous release. `deploy/check` builds it, and sets `SHOAL_BIN_BEFORE` to its binary.
 //!
-//! A release with a lower feature level can be a manager only until the cluster's level has risen. One with the current level can
-//! always be a manager.
+//! It can be a manager only until the cluster's feature level has risen.
 
-mod since_0_2;
-mod since_0_3;
+mod applications;
+mod over_ssh;
+mod storage;
 
 use crate::isolation::{reaches, serve, urls};
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use proto::{
-    model::cluster::{FEATURE_LEVEL, IMAGE_CATALOG_LEVEL, NODE_ACCESS_LEVEL},
+    feature_level::{FEATURE_LEVEL, PREVIOUS_LEVEL},
     wire::GetClusterRequest,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    env, fs,
-    io::{self, Write},
+    fs,
     net::SocketAddr,
-    os::unix::net::UnixStream,
     path::{Path, PathBuf},
 };
 use tests::{
@@ -37,38 +34,12 @@ const CONFIG: &str = "a config stored by the released binary";
 /// The file in each node's volume, which holds the node's name.
 const VOLUME_FILE: &str = "/data/node";
 
-/// Returns the feature level of the release that `SHOAL_RELEASE_BEFORE` names.
-fn released_level() -> Result<u32> {
-    match env::var("SHOAL_RELEASE_BEFORE").unwrap_or_default().as_str() {
-        "0.1" => Ok(7),
-        "0.2" => Ok(12),
-        "0.3" => Ok(13),
-        other => {
-            bail!(
-                "SHOAL_RELEASE_BEFORE is {other:?}: set it to 0.1, 0.2 or 0.3, the version of SHOAL_BIN_BEFORE"
-            )
-        }
-    }
-}
-
-/// Returns whether the upgrade raises the cluster's feature level.
-fn raises_level() -> Result<bool> {
-    Ok(released_level()? < FEATURE_LEVEL)
-}
-
 /// Returns the cluster's feature level.
 fn level(cluster: &TestCluster) -> Result<u32> {
     let client = cluster.on(cluster.node("m1").client())?;
     cluster.call(async move {
         Ok(client.control().get_cluster(GetClusterRequest {}).await?.into_inner().feature_level)
     })
-}
-
-/// Returns the names of the published images, from the audit log.
-fn published(cluster: &TestCluster) -> Result<BTreeSet<String>> {
-    let audit = cluster.shoal(&["swarm", "audit", "--format", "{{.Objects}}"])?;
-    let images = audit.lines().filter_map(|line| line.strip_prefix("image ")?.split_once('@'));
-    Ok(images.map(|(name, _)| name.to_owned()).collect())
 }
 
 /// Stops a node's daemon gracefully and starts `binary` in its place. Containers keep running.
@@ -105,7 +76,7 @@ fn all_ready(cluster: &TestCluster) -> Result<()> {
 
 /// Deploys `web` with a `client` in its network, and `store`, which has a secret, a config and a volume with data on every node.
 fn deploy(cluster: &TestCluster, released: &Path) -> Result<()> {
-    // Version 3 first runs after the upgrade. Release 0.1 does not distribute images.
+    // Version 3 first runs after the upgrade.
     for archive in [images::example("1")?, images::example("2")?, images::example("3")?, cluster.busybox()?] {
         cluster.load_on(&cluster.names(), &archive)?;
     }
@@ -206,7 +177,7 @@ fn work(cluster: &TestCluster, via: &str, turn: usize) -> Result<()> {
 
 /// Upgrades every node under load, and checks that no write is lost, no request fails and no container restarts.
 fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) -> Result<()> {
-    let (pids, old_level) = (deployed_pids(cluster)?, released_level()?);
+    let pids = deployed_pids(cluster)?;
     let registers = Registers::create(cluster, REGISTERS)?;
     let load = load(cluster)?;
     let clients =
@@ -223,14 +194,7 @@ fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) ->
         ("m3", current),
     ];
     for (turn, (name, binary)) in steps.into_iter().enumerate() {
-        ensure!(level(cluster)? == old_level, "the feature level rose before m3 was upgraded");
-        if old_level < NODE_ACCESS_LEVEL {
-            let error = cluster.refused(&["swarm", "update", "--node-access"])?;
-            ensure!(error.contains("upgrade all managers first"), "{error}");
-        }
-        if old_level < IMAGE_CATALOG_LEVEL {
-            ensure!(published(cluster)?.is_empty(), "an image was published before m3 was upgraded");
-        }
+        ensure!(level(cluster)? == PREVIOUS_LEVEL, "the feature level rose before m3 was upgraded");
         restart(cluster, name, binary)?;
         all_ready(cluster)?;
         work(cluster, MANAGERS[turn % MANAGERS.len()], turn)?;
@@ -238,13 +202,6 @@ fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) ->
     cluster
         .wait_until("the feature level is the current one", SOON, || Ok(level(cluster)? == FEATURE_LEVEL))?;
     work(cluster, "m2", steps.len())?;
-    if old_level < IMAGE_CATALOG_LEVEL {
-        let images = published(cluster)?;
-        ensure!(
-            images.contains("docker.io/library/example:1"),
-            "only {images:?} were published after the upgrade"
-        );
-    }
 
     let histories = clients.end(|histories| Ok(histories.to_vec()))?;
     for history in &histories {
@@ -273,29 +230,21 @@ fn node_access(cluster: &TestCluster) -> Result<bool> {
 }
 
 /// Checks that the upgrade kept the node access setting, and that changing it applies to a container of the released binary.
-fn toggle_node_access(cluster: &TestCluster, released: &Path, was_on: bool) -> Result<()> {
+fn toggle_node_access(cluster: &TestCluster, released: &Path) -> Result<()> {
     serve(cluster, "w1")?;
     let (client, [url, _]) = (cluster.container("client")?, urls(cluster, "w1"));
     cli(cluster, released, "swarm update --task-history-limit 6")?;
-    ensure!(
-        node_access(cluster)? == was_on && reaches(&client, &url) == was_on,
-        "the upgrade changed node access"
-    );
-    cluster.shoal(&["swarm", "update", &format!("--node-access={}", !was_on)])?;
+    ensure!(node_access(cluster)? && reaches(&client, &url), "the upgrade changed node access");
+    cluster.shoal(&["swarm", "update", "--node-access=false"])?;
     cli(cluster, released, "swarm update --task-history-limit 5")?;
-    ensure!(node_access(cluster)? != was_on, "the released CLI reset node access");
-    cluster.wait_until("the setting applies to the client", SOON, || Ok(reaches(&client, &url) != was_on))
+    ensure!(!node_access(cluster)?, "the released CLI reset node access");
+    cluster.wait_until("the setting applies to the client", SOON, || Ok(!reaches(&client, &url)))
 }
 
-/// Rolls m2 back after the upgrade, and upgrades it again. The released binary rejoins Raft unless the feature level has risen.
+/// Rolls m2 back after the upgrade, and upgrades it again. The released binary must not rejoin Raft.
 fn roll_back_after_upgrade(cluster: &TestCluster, released: &Path, current: &Path) -> Result<()> {
     restart(cluster, "m2", released)?;
-    if raises_level()? {
-        await_too_old(cluster, "m2")?;
-    } else {
-        all_ready(cluster)?;
-        cluster.check_agreement(&MANAGERS)?;
-    }
+    await_too_old(cluster, "m2")?;
     restart(cluster, "m2", current)?;
     all_ready(cluster)?;
     cluster.check_agreement(&MANAGERS)
@@ -303,15 +252,9 @@ fn roll_back_after_upgrade(cluster: &TestCluster, released: &Path, current: &Pat
 
 /// Waits until a manager logs that it does not support the cluster's feature level.
 fn await_too_old(cluster: &TestCluster, manager: &str) -> Result<()> {
-    // Versions 0.1 and 0.2 word the error differently. Both may fail to decode a newer log entry before they check the level.
-    let reasons = [
-        format!("features of level {FEATURE_LEVEL}"),
-        format!("uses feature level {FEATURE_LEVEL}"),
-        "from a newer version".to_owned(),
-    ];
     cluster.wait_until("the released binary logs that it is too old", SOON, || {
         let log = fs::read_to_string(cluster.node(manager).log())?;
-        Ok(reasons.iter().any(|reason| log.contains(reason)))
+        Ok(log.contains(&format!("uses feature level {FEATURE_LEVEL}")))
     })
 }
 
@@ -376,7 +319,7 @@ fn a_released_cluster_is_upgraded_under_load_and_keeps_its_data() -> Result<()> 
     let cluster = TestCluster::start_as(&released, 3, 2, &ANY_DISK)?;
     let found = level(&cluster)?;
     ensure!(
-        found == released_level()?,
+        found == PREVIOUS_LEVEL,
         "{} is not the released binary: feature level {found}",
         released.display()
     );
@@ -387,8 +330,7 @@ fn a_released_cluster_is_upgraded_under_load_and_keeps_its_data() -> Result<()> 
     cli(&cluster, &released, "swarm backup create released.backup")?;
 
     upgrade_under_load(&cluster, &released, &current)?;
-    let had_node_access = found >= NODE_ACCESS_LEVEL;
-    toggle_node_access(&cluster, &released, had_node_access)?;
+    toggle_node_access(&cluster, &released)?;
     roll_back_after_upgrade(&cluster, &released, &current)?;
 
     cli(&cluster, &current, "service update -q --force --update-parallelism 0 --update-monitor 100ms store")?;
@@ -404,7 +346,7 @@ fn a_released_cluster_is_upgraded_under_load_and_keeps_its_data() -> Result<()> 
     restore(&cluster, &current)?;
     let restored = objects(&cluster)?;
     ensure!(restored == backed_up, "the backup had {backed_up:#?}, but {restored:#?} was restored");
-    ensure!(node_access(&cluster)? == had_node_access, "restoring the released backup changed node access");
+    ensure!(node_access(&cluster)?, "restoring the released backup changed node access");
     check_new_stores(&cluster, &WORKERS, &old_stores)?;
     cluster.wait_until("the restored service serves", SOON, || {
         Ok(cluster.http("w2", "w1", 8080)?.starts_with("shoal example 1"))
@@ -450,21 +392,14 @@ fn a_released_node_runs_tasks_in_a_new_cluster_but_needs_its_level_to_be_a_manag
 
     let manager_token = token("manager")?;
     let join = ["swarm", "join", "--token", manager_token.trim(), addr.as_str()];
-    let mut managers = vec!["m1"];
-    if raises_level()? {
-        check_too_old(&cluster, "w2", &join)?;
-        check_too_old(&cluster, "m1", &["node", "promote", "w1"])?;
-    } else {
-        cluster.shoal_on("w2", &join)?;
-        managers.push("w2");
-    }
-    check_managers(&cluster, &managers)?;
+    check_too_old(&cluster, "w2", &join)?;
+    check_too_old(&cluster, "m1", &["node", "promote", "w1"])?;
+    check_managers(&cluster, &["m1"])?;
 
     restart(&cluster, "w1", &current)?;
     // The promotion is rejected until the node has reported its new feature level.
     cluster.wait_until("w1 is promoted", SOON, || Ok(cluster.shoal(&["node", "promote", "w1"]).is_ok()))?;
-    managers.push("w1");
-    check_managers(&cluster, &managers)?;
+    check_managers(&cluster, &["m1", "w1"])?;
     let now = cluster.container("app")?;
     ensure!(now.task == container.task && now.pid == container.pid, "{container:?} became {now:?}");
     cluster.finish()
@@ -484,34 +419,19 @@ fn standalone_containers_of_the_released_binary_are_listed_and_controlled() -> R
         "exec running touch /layer",
         "exec exited touch /layer /data/volume",
         "stop exited",
+        "create --name created test:1",
+        "network create --scope local old",
+        "run -d --name web --network old -p 8080:80 test:1 httpd -f -h /etc",
     ] {
         cli(&cluster, &released, line)?;
     }
-    let has_local_networks = released_level()? >= 12;
-    if has_local_networks {
-        // Release 0.2 creates a routed network, and later ones a Linux bridge.
-        cli(&cluster, &released, "network create --scope local old")?;
-        cli(&cluster, &released, "run -d --name web --network old -p 8080:80 test:1 httpd -f -h /etc")?;
-    }
-    // The CLI of 0.1 has no `create`.
-    let body = r#"{"Image":"test:1"}"#;
-    let mut docker = UnixStream::connect(cluster.node("m1").docker_socket())?;
-    let head = "POST /containers/create?name=created HTTP/1.1\r\nHost: docker\r\nConnection: close";
-    write!(
-        docker,
-        "{head}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    )?;
-    let response = io::read_to_string(docker)?;
-    ensure!(response.starts_with("HTTP/1.1 201"), "{response}");
     let pid = || cluster.shoal(&["inspect", "--format", "{{.State.Pid}}", "running"]);
     let before = cli(&cluster, &released, "inspect --format {{.State.Pid}} running")?;
 
     restart(&cluster, "m1", &current)?;
     let listed = cluster.shoal(&["ps", "-a", "--format", "{{.Names}} {{.State}}"])?;
-    let expected = ["attached running", "created created", "exited exited", "running running"];
-    let expected = expected.into_iter().chain(has_local_networks.then_some("web running"));
-    ensure!(listed.lines().collect::<BTreeSet<_>>() == expected.collect(), "{listed}");
+    let expected = ["attached running", "created created", "exited exited", "running running", "web running"];
+    ensure!(listed.lines().collect::<BTreeSet<_>>() == expected.into(), "{listed}");
     ensure!(pid()? == before, "the running container was restarted");
     for line in [
         "start exited created",
@@ -521,25 +441,23 @@ fn standalone_containers_of_the_released_binary_are_listed_and_controlled() -> R
     ] {
         cli(&cluster, &current, line)?;
     }
-    if has_local_networks {
-        cli(&cluster, &current, "network create --scope local bridged")?;
-        for change in ["network connect bridged web", "restart web"] {
-            cli(&cluster, &current, change)?;
-            cluster.wait_until("the port is served", SOON, || {
-                Ok(cluster
-                    .sh_on("m1", "host", "curl -sm5 --noproxy '*' http://127.0.0.1:8080/passwd")?
-                    .contains("root"))
-            })?;
-            for network in ["old", "bridged"] {
-                cli(
-                    &cluster,
-                    &current,
-                    &format!("run --rm --network {network} test:1 wget -qO- http://web/passwd"),
-                )?;
-            }
+    cli(&cluster, &current, "network create --scope local bridged")?;
+    for change in ["network connect bridged web", "restart web"] {
+        cli(&cluster, &current, change)?;
+        cluster.wait_until("the port is served", SOON, || {
+            Ok(cluster
+                .sh_on("m1", "host", "curl -sm5 --noproxy '*' http://127.0.0.1:8080/passwd")?
+                .contains("root"))
+        })?;
+        for network in ["old", "bridged"] {
+            cli(
+                &cluster,
+                &current,
+                &format!("run --rm --network {network} test:1 wget -qO- http://web/passwd"),
+            )?;
         }
-        cli(&cluster, &current, "rm -f web")?;
     }
+    cli(&cluster, &current, "rm -f web")?;
     cluster.shoal(&["swarm", "leave", "--force"])?;
     ensure!(pid()? == before, "leaving restarted the running container");
     for line in ["restart running", "exec running ls /layer", "rm -f -v running attached exited created"] {

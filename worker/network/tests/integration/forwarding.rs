@@ -4,9 +4,9 @@ use std::net::{IpAddr, SocketAddr};
 
 use worker_network::{Namespace, Network, Protocol};
 
-use crate::repair::{kept, until_same};
+use crate::repair::kept;
 use crate::sockets::{is_silent, listen, seen_over_tcp};
-use crate::world::{MTU, PEER_IPV4, PEER_IPV6, World, inside, ip, port, read_sysctl, run, sysctl};
+use crate::world::{MTU, PEER_IPV4, PEER_IPV6, World, inside, ip, port, read_sysctl, sysctl};
 
 /// A second neighbour of the host, whose way to the first leads through the host.
 async fn stranger(world: &World) -> Namespace {
@@ -152,32 +152,4 @@ async fn interfaces_that_another_program_enabled_forward_and_stay_enabled() {
     for key in keys {
         assert_eq!(read_sysctl(&world.host, key).await, "1", "{key}");
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn global_switches_that_an_older_version_enabled_stay_guarded() {
-    let world = World::new().await;
-    let stranger = stranger(&world).await;
-    let outside = listen(&world.peer, 7000).await;
-    drop(world.open("node1").await);
-    // The older version sets the same link group, and these.
-    for key in GLOBAL.into_iter().chain(["ipv4/conf/shnode1u/route_localnet"]) {
-        sysctl(&world.host, key, "1").await;
-    }
-    drop(world.open("node1").await);
-    let network = world.open("node1").await;
-    assert_no_router(&stranger).await;
-    kept(&network, async {
-        sysctl(&world.host, GLOBAL[0], "1").await;
-        seen_over_tcp(&stranger, SocketAddr::new(PEER_IPV4, 7000), &outside).await;
-        // After a rollback, the link group is the only record: IPv6 is still guarded.
-        let group = async || {
-            let link = run(&world.host, "ip -o link show shnode1u").await;
-            link.split_whitespace().skip_while(|word| *word != "group").nth(1).unwrap().to_owned()
-        };
-        until_same("enabling IPv4", "1936224002", group).await;
-    })
-    .await;
-    Network::destroy(&world.config("node1")).await.unwrap();
-    assert_eq!(read_sysctl(&world.host, GLOBAL[1]).await, "0");
 }

@@ -9,7 +9,6 @@ use crate::{
     container_dir::ContainerDir,
     identity,
     protocol::{self, ExecRequest, ShimConfig},
-    seccomp_cache::SeccompCache,
 };
 use nix::{
     sched::{CloneFlags, setns},
@@ -34,7 +33,7 @@ pub(super) fn start(
     given: Vec<OwnedFd>,
 ) -> Result<(Pid, Option<File>), StartFailure> {
     let config = ShimConfig::read(container)?;
-    let (spec, filter) = filtered(container, &config, protocol::described(container)?)?;
+    let (spec, filter) = (protocol::described(container)?, config.filter(container)?);
     let main = spec.process().as_ref().ok_or("config.json describes no process")?;
     let mut process = describe(main, request)?;
     let on_node = config.on_node(process.user().uid())?;
@@ -66,24 +65,6 @@ pub(super) fn start(
         explain::working_directory(Path::new(&root), &cwd).unwrap_or(reason)
     });
     Ok((started?, terminal.map(Terminal::take).transpose()?))
-}
-
-/// The container with the filter that its programs are to have. One that was started by an older daemon has it in its description,
-/// from which libcontainer takes it for the container's own program only.
-fn filtered(
-    container: &ContainerDir,
-    config: &ShimConfig,
-    spec: Spec,
-) -> Result<(Spec, Option<Vec<u8>>), String> {
-    let filter = config.filter(container)?;
-    let is_described = spec.linux().as_ref().is_some_and(|linux| linux.seccomp().is_some());
-    if filter.is_some() || config.runtime.is_some() || !is_described {
-        return Ok((spec, filter));
-    }
-    let (spec, filter) = SeccompCache::default()
-        .take_out(&spec)
-        .ok_or("cannot compile the container's seccomp filter, which exec requires")?;
-    Ok((spec, Some(filter.to_vec())))
 }
 
 /// The process, with its user as the container's own files have it at this moment.

@@ -2,7 +2,7 @@
 
 use crate::support::{DEADLINE, Node, Request, all, until, wait};
 use proto::model::{Signal, TaskId};
-use std::{fs, future::Future, time::Duration};
+use std::{future::Future, time::Duration};
 use tokio::{io::AsyncWriteExt, time::timeout};
 use worker_core::oci_spec::exec::{ExecSpec, TerminalSize};
 use worker_runtime::{ExecError, Program};
@@ -86,15 +86,6 @@ fn a_program_beside_the_containers_own_may_do_no_more_than_that_one() {
     until("its own rights", || sleeper.run(script("cat /tmp/own")).1.contains("Seccomp_filters"));
     let own = sleeper.run(script("cat /tmp/own")).1;
     assert!(own.contains("Seccomp:\t2\n"), "{own}");
-    assert_eq!(sleeper.run(script(rights)).1, own);
-    // An older daemon left the filter in the description, and that on the disk.
-    let dir = sleeper.node.runtime.dir(sleeper.task);
-    let mut config: serde_json::Value =
-        serde_json::from_slice(&fs::read(dir.shim_config()).unwrap()).unwrap();
-    config["is_filtered"] = false.into();
-    fs::write(dir.shim_config(), config.to_string()).unwrap();
-    fs::remove_file(dir.config()).unwrap();
-    fs::write(dir.config(), serde_json::to_vec(&sleeper.node.spec(&request)).unwrap()).unwrap();
     assert_eq!(sleeper.run(script(rights)).1, own);
     let web = ExecSpec { user: Some("web".into()), ..script(rights) };
     let filtered = |line: &&str| line.starts_with("Seccomp") || line.starts_with("CapBnd");

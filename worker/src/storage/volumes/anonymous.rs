@@ -33,7 +33,7 @@ pub struct KeepError {
 }
 
 impl Volumes {
-    /// Moves the volumes that an older version created for a standalone container in `task-volumes` to their names.
+    /// Moves the volumes that 0.1 created for a standalone container in `task-volumes` to their names.
     /// Idempotent, and safe while the container runs. Blocking.
     pub(crate) fn keep_of_task(&self, task: TaskId) -> Result<(), KeepError> {
         let path = self.anonymous_dir(task);
@@ -75,9 +75,6 @@ impl Volumes {
     /// Removes the anonymous volumes of an exited standalone container, including those from `--volumes-from`, unless
     /// another container uses them or a service has. Logs its failures. Blocking.
     pub(crate) fn remove_anonymous(&self, task: &Task, ledger: &Ledger) {
-        if let Err(error) = self.keep_of_task(task.id) {
-            warn!(task = %task.id, error = %Chain(&error), "cannot remove anonymous volumes");
-        }
         let volumes = NamedVolumes(self.clone());
         // The last one first, so that `mounted_by` finds the remaining ones after a crash.
         for (name, mount) in self.mounted_by(task).into_iter().rev() {

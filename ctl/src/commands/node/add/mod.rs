@@ -190,10 +190,13 @@ impl Addition<'_> {
         let deadline = Instant::now() + DATA_PATH_TIMEOUT;
         let checked = loop {
             let request = CheckDataPathRequest { node_id: id.to_owned() };
-            let checked = match self.client.monitoring().check_data_path(request).await {
-                Err(status) if status.code() == Code::Unimplemented => Default::default(),
-                result => result.map_err(CliError::cluster)?.into_inner(),
-            };
+            let checked = self
+                .client
+                .monitoring()
+                .check_data_path(request)
+                .await
+                .map_err(CliError::cluster)?
+                .into_inner();
             if !checked.errors.contains_key(id) || Instant::now() >= deadline {
                 break checked;
             }
@@ -208,7 +211,7 @@ impl Addition<'_> {
         }
         let mut observed = health::observe(self.client.channel()).await.map_err(CliError::cluster)?;
         if checked.nodes.is_empty() && observed.nodes.len() > 1 {
-            printer.warning("the data path was not checked: that needs a current leader, and a current peer of this address family");
+            printer.warning("the data path was not checked: that needs a ready peer of this address family");
         }
         observed.signals.nodes = checked.nodes;
         // Faults of other nodes are not this command's.

@@ -75,10 +75,10 @@ pub(super) fn convert(pasted: &TextDeployment) -> Result<(Read, ApplyStackReques
         prune: pasted.prune,
         dry_run: pasted.dry_run,
         release: Some(Default::default()),
-        text: pasted.revision.map(|revision| StackText {
+        text: Some(StackText {
             text: pasted.text.clone(),
             variables: pasted.variables.0.clone().into_iter().collect(),
-            revision,
+            revision: pasted.revision,
         }),
         contents,
         implicit_volumes,

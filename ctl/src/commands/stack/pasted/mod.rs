@@ -70,15 +70,11 @@ async fn apply(
     when: ResolveImage,
 ) -> Result<EditStackResponse, CliError> {
     let (prune, spec) = (request.prune, request.spec.get_or_insert_default());
-    read.require_support(client, spec).await?;
     let mut warnings = cluster_support::mtu_warnings(client, &spec.networks).await;
     let pinned = images::pin(client, read, spec, when, &HashMap::new(), BTreeSet::new()).await?;
-    let reconciled = read.reconcile(client, spec, &pinned.services).await?;
+    read.reconcile(spec, &pinned.services);
     warnings.extend(anonymous_volumes::keep(client, &mut request, &pinned.services, when, false).await?);
-    let dropped = read.drop_rejected(client, &mut request, &pinned.services).await;
-    for report in [&read.report, &reconciled, &dropped] {
-        warnings.extend(report.warnings().iter().map(ToString::to_string));
-    }
+    warnings.extend(read.report.warnings().iter().map(ToString::to_string));
     warnings.extend_from_slice(&pinned.warnings);
     let (applied, text) = if request.dry_run {
         diff::plan(client, read, request).await?

@@ -49,7 +49,7 @@ pub(super) async fn dry_run(
     let trial = ApplyStackRequest { dry_run: true, ..request.clone() };
     let planned =
         client.control().apply_stack(trial).await.map_err(|status| read.rejection(status))?.into_inner();
-    let info = client.node().info(InfoRequest {}).await.map_err(CliError::node)?.into_inner();
+    let info = client.node().info(InfoRequest::default()).await.map_err(CliError::node)?.into_inner();
     let node = info.description.map(|it| it.hostname).unwrap_or_default();
     for (service, path) in data {
         let tasks = planned.changes.iter().filter(|it| it.name == *service).flat_map(|it| &it.tasks);

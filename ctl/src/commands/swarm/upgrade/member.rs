@@ -75,7 +75,7 @@ impl Member {
 /// Returns the ID of the node that the client is connected to, if that may be this machine.
 pub async fn local_node(host: &Host, client: &Client) -> Option<String> {
     let info = matches!(host, Host::Usual | Host::Unix(_))
-        .then(|| async { client.node().info(InfoRequest {}).await })?;
+        .then(|| async { client.node().info(InfoRequest::default()).await })?;
     Some(info.await.ok()?.into_inner().node_id)
 }
 

@@ -18,13 +18,14 @@ use crate::{
         cluster_support,
         installer::{Format, Installer, Source, plan},
     },
+    connect::ConnectError,
     error::CliError,
     output::template::{self, Target},
 };
 use member::Member;
 use packages::Packages;
 use proto::{
-    model::cluster::FEATURE_LEVEL,
+    feature_level::{FEATURE_LEVEL, check_peer},
     wire::{Cluster, GetNodeRequest, ListNodesRequest, Node},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,6 +59,7 @@ pub async fn run(session: &Session, args: UpgradeArgs) -> Result<(), CliError> {
     let packages = args.packages.as_deref().map(Packages::open).transpose()?;
     let client = session.client().await?;
     let cluster = cluster_support::cluster(&client).await.map_err(CliError::cluster)?;
+    check_peer("the cluster", cluster.feature_level).map_err(ConnectError::from)?;
     let mut upgrade = Upgrade { session, args: &args, client, cluster, members: BTreeMap::new() };
     let outcome = async {
         upgrade.log_in().await?;

@@ -17,7 +17,6 @@ use crate::{
     queries::backups::is_per_node,
     state::{
         State,
-        derived::nodes::hostname,
         records::{
             backups::{Operation, Part, StackScope},
             volumes::{Owner, Status, VolumeRecord},
@@ -25,7 +24,7 @@ use crate::{
     },
 };
 use proto::{
-    model::{BackupMode, IdSource, Name, NodeId, Timestamp, User, cluster::STORAGE_LEVEL},
+    model::{BackupMode, IdSource, Name, Timestamp, User},
     shell::quote_if_needed,
     wire::{
         StartStackOperationRequest,
@@ -44,9 +43,6 @@ pub fn start_for_stack(
     now: Timestamp,
     ids: &mut dyn IdSource,
 ) -> Result<Planned, BackupError> {
-    if !state.has_level(STORAGE_LEVEL) {
-        return Err(BackupError::NoStackOperations);
-    }
     let stack = accessible(state, user, &request.stack)?;
     let mut planner = Planner::new(state, user, now, ids);
     let operation = match request.kind.as_ref().ok_or(BackupError::Invalid("the request has no operation"))? {
@@ -65,7 +61,7 @@ pub fn start_for_stack(
     if operation.volumes.len() > STACK_VOLUMES_MAX {
         return Err(BackupError::TooManyVolumes(stack));
     }
-    operation.parts().iter().try_for_each(|part| check_stack_node(state, part.target))?;
+    operation.parts().iter().try_for_each(|part| check_node(state, part.target))?;
     planner.admit(operation)
 }
 
@@ -121,15 +117,6 @@ fn is_deployed(state: &State, stack: &str) -> bool {
     stack.parse().is_ok_and(|name| state.stack_named(&name).is_some())
 }
 
-fn check_stack_node(state: &State, node: NodeId) -> Result<(), BackupError> {
-    check_node(state, node)?;
-    if state.manages_directories(node) {
-        Ok(())
-    } else {
-        Err(BackupError::OldStackNode(hostname(state, node)))
-    }
-}
-
 fn scope(stack: &str) -> Option<StackScope> {
     Some(StackScope { name: stack.to_owned(), ..StackScope::default() })
 }
@@ -153,7 +140,7 @@ impl<'a> Planner<'a> {
                 self.warnings
                     .push(format!("volume {name} on node {} is left out: the node is down", copy.hostname));
             } else if copy.is_observed || copy.status != Status::Unused {
-                check_stack_node(state, copy.node)?;
+                check_node(state, copy.node)?;
                 let mode = self.checked_mode(copy, None)?;
                 if mode == BackupMode::Dump {
                     self.warnings.push(format!(

@@ -1,7 +1,7 @@
 //! Plans the restore of a stack: from its own snapshots, from those of another stack, or from what the last restore replaced.
 
 use super::{
-    check_stack_node,
+    check_node,
     choice::choose,
     clone::Pairing,
     is_deployed,
@@ -129,7 +129,7 @@ impl<'a> Planner<'a> {
             let Some(copy) = member.copy else { continue };
             // Its node may have replaced data that the state does not know.
             if !member.is_off && !is_per_node(state, member.name, member.node) {
-                check_stack_node(state, member.node)?;
+                check_node(state, member.node)?;
             }
             let replaced =
                 last_replaced(state, copy).map(|it| (&it.name[replaced_prefix(&copy.name).len()..], it));
@@ -148,7 +148,7 @@ impl<'a> Planner<'a> {
         for (member, copy, replaced) in copies {
             match replaced.filter(|(time, _)| *time == last) {
                 Some((_, replaced)) => {
-                    check_stack_node(state, copy.node)?;
+                    check_node(state, copy.node)?;
                     let (volume, note) = undone(state, copy, replaced)?;
                     volumes.push(OperationVolume { part: Some(in_place(copy.node)), ..volume });
                     notes.push(note);
@@ -208,7 +208,7 @@ impl<'a> Planner<'a> {
                 volume.part = Some(Part { target, ..in_place(source) });
             }
             let part = moved.parts().into_iter().find(|it| (it.source, it.target) == (source, target));
-            let fits = check_stack_node(self.state, target)
+            let fits = check_node(self.state, target)
                 .and_then(|()| part.map_or(Ok(()), |part| relocation::check(self.state, &part, self.now)));
             match fits {
                 Ok(()) => return Ok(moved),

@@ -74,15 +74,15 @@ fn the_default_policy_covers_a_project_path_which_is_restored_with_its_volumes()
 }
 
 #[test]
-fn no_default_covers_a_path_outside_the_project_and_one_from_0_3_covers_no_path() {
+fn a_default_policy_of_any_release_covers_only_the_paths_in_the_project() {
     for is_in_project in [true, false] {
         let (mut cluster, _) = Cluster::with_path(is_in_project);
         cluster.set_policy("", "@hourly");
         let default = cluster.harness.state.backups().default_policy.clone().unwrap();
-        let policy = Some(Box::new(StoredPolicy { covers_all_storage: !is_in_project, ..default }));
+        let policy = Some(Box::new(StoredPolicy { covers_all_storage: false, ..default }));
         cluster.harness.apply(&transaction(vec![BackupChange::SetPolicy { volume: None, policy }]));
         let listed = list(&cluster.harness.state, None, &Default::default(), cluster.harness.now);
-        assert_eq!((listed.writable_binds, listed.default_is_partial), (1, is_in_project));
+        assert_eq!(listed.writable_binds, u32::from(!is_in_project));
         cluster.set_policy(PATH, "@daily");
         assert!(!cluster.status().is_unprotected);
     }

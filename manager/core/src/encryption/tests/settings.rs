@@ -2,51 +2,17 @@
 
 use super::{Scene, id};
 use crate::{
-    encryption::{DataPathError, check_join, check_node},
+    encryption::{DataPathError, check_join},
     testing::{cluster, network_spec, service},
 };
-use proto::model::{
-    NetworkSpec, NodeState, PortProtocol,
-    cluster::{INGRESS_LEVEL, PATH_MTU_LEVEL},
-};
+use proto::model::{NetworkSpec, PortProtocol};
 
 #[test]
-fn an_old_cluster_accepts_only_the_default_settings() {
+fn a_path_mtu_needs_room_for_ipv6_headers() {
     let mut scene = Scene::new();
-    scene.harness.edit_cluster(|cluster| cluster.feature_level = INGRESS_LEVEL - 1);
-    assert_eq!(scene.update(|_| {}), Ok(()));
-    assert_eq!(
-        scene.update(|spec| spec.encrypted = true),
-        Err(DataPathError::FeatureLevel(INGRESS_LEVEL - 1))
-    );
-}
-
-#[test]
-fn an_old_node_prevents_the_switch_unless_it_is_down_and_then_cannot_register() {
-    let mut scene = Scene::new();
-    let old = INGRESS_LEVEL - 1;
-    scene.harness.edit_node(id(2), |node| node.description.as_mut().unwrap().feature_level = old);
-    assert_eq!(check_node(scene.harness.state.cluster().unwrap(), old), Ok(()));
-    assert_eq!(scene.update(|spec| spec.encrypted = true), Err(DataPathError::OldNodes("node-2".into())));
-    scene.set_state(2, NodeState::Down);
-    scene.encrypt();
-    let encrypted = scene.harness.state.cluster().unwrap();
-    assert_eq!(check_node(encrypted, old), Err(DataPathError::Unsupported("encryption")));
-    assert_eq!(check_node(encrypted, INGRESS_LEVEL), Ok(()));
-}
-
-#[test]
-fn a_path_mtu_needs_upgraded_nodes_and_room_for_ipv6_headers() {
-    let mut scene = Scene::new();
-    let edit = |scene: &mut Scene, level, addr: &str| {
-        scene.harness.edit_node(id(2), |node| {
-            let description = node.description.as_mut().unwrap();
-            (description.feature_level, description.data_path_addr) = (level, addr.parse().ok());
-        });
-    };
-    edit(&mut scene, PATH_MTU_LEVEL - 1, "192.0.2.2");
-    assert_eq!(scene.update(|spec| spec.mtu = Some(1500)), Err(DataPathError::MtuUnsupported));
-    edit(&mut scene, PATH_MTU_LEVEL, "2001:db8::2");
+    scene.harness.edit_node(id(2), |node| {
+        node.description.as_mut().unwrap().data_path_addr = "2001:db8::2".parse().ok()
+    });
     assert_eq!(
         scene.update(|spec| spec.mtu = Some(1349)),
         Err(DataPathError::MtuTooSmall { mtu: 1349, min: 1350 })
@@ -55,11 +21,8 @@ fn a_path_mtu_needs_upgraded_nodes_and_room_for_ipv6_headers() {
 }
 
 #[test]
-fn the_data_path_port_is_fixed_and_a_custom_one_excludes_old_nodes() {
+fn the_data_path_port_is_fixed() {
     assert_eq!(Scene::new().update(|spec| spec.port = 4790), Err(DataPathError::PortFixed(4789)));
-    let mut custom = cluster();
-    custom.spec.data_path.port = 4790;
-    assert_eq!(check_node(&custom, INGRESS_LEVEL - 1), Err(DataPathError::Unsupported("data path port")));
 }
 
 #[test]
@@ -108,9 +71,9 @@ fn a_rotation_needs_encryption_and_the_key_epoch_never_falls() {
 
 #[test]
 fn a_node_without_wireguard_or_tun_joins_only_an_unencrypted_cluster() {
-    assert_eq!(check_join(&cluster(), INGRESS_LEVEL, "no TUN"), Ok(()));
+    assert_eq!(check_join(&cluster(), "no TUN"), Ok(()));
     let scene = Scene::encrypted();
-    let join = |error| check_join(scene.harness.state.cluster().unwrap(), INGRESS_LEVEL, error);
+    let join = |error| check_join(scene.harness.state.cluster().unwrap(), error);
     assert_eq!(join(""), Ok(()));
     assert_eq!(join("no TUN"), Err(DataPathError::CannotEncrypt("no TUN".into())));
 }

@@ -5,7 +5,10 @@ use crate::{
     state::{State, records::releases::Options},
     testing::{BROKEN_IMAGE, SLOW_IMAGE, StackBuilder, service, stack},
 };
-use proto::model::{FailureAction, RolloutOrder, TaskState, cluster::STORAGE_LEVEL};
+use proto::{
+    feature_level::PREVIOUS_LEVEL,
+    model::{FailureAction, RolloutOrder, TaskState},
+};
 use std::time::Duration;
 
 const ROLLS_BACK: Options = Options { rollback_on_failure: true, ..ORDERED };
@@ -55,9 +58,9 @@ fn an_update_has_the_grace_if_it_writes_data_or_has_no_fallback() {
 #[test]
 fn a_stack_from_before_the_upgrade_keeps_its_tasks_and_has_the_grace_after_a_crash() {
     let mut shop = Shop::empty();
-    shop.0.edit_cluster(|cluster| cluster.feature_level = STORAGE_LEVEL - 1);
+    shop.0.edit_cluster(|cluster| cluster.feature_level = 13);
     shop.deploy(blog("db:1", "app:1"), ORDERED);
-    shop.0.edit_cluster(|cluster| cluster.feature_level = STORAGE_LEVEL);
+    shop.0.edit_cluster(|cluster| cluster.feature_level = PREVIOUS_LEVEL);
     assert_eq!(shop.deploy(blog("db:1", "app:1"), ORDERED), None);
     assert!(!has_grace(&shop, "db"));
     shop.0.fail_one(shop.id("db"));

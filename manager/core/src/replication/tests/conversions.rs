@@ -141,8 +141,6 @@ fn replication_that_cannot_work_is_rejected() {
     assert!(cluster.set(DATA, true).unwrap_err().to_string().contains("install drbd-utils"));
     cluster.harness.edit_node(id(6), |node| node.manager = None);
     assert_eq!(cluster.set("", true), Err(BackupError::TooFewManagers(2)));
-    cluster.harness.edit_cluster(|it| it.feature_level = 13);
-    assert_eq!(cluster.set(DATA, true), Err(BackupError::NoReplication));
 }
 
 #[test]

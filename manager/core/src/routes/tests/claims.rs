@@ -75,7 +75,7 @@ fn routes_and_other_users_of_the_proxies_ports_exclude_each_other() {
 }
 
 #[test]
-fn routes_need_their_feature_level_and_an_ingress_network() {
+fn routes_need_an_ingress_network() {
     let mut harness = harness();
     let removal = network::remove(&harness.state, networks::ingress(&harness.state).unwrap()).unwrap();
     harness.apply(&removal);
@@ -84,8 +84,6 @@ fn routes_need_their_feature_level_and_an_ingress_network() {
         service("web").route("shop.test", 80),
         "--route: the cluster has no ingress network",
     );
-    harness.edit_cluster(|cluster| cluster.feature_level = 11);
-    assert_rejected(&harness, service("web").route("shop.test", 80), "--route: needs feature level 12");
     assert_rejected(&harness, service("web").update(|it| it.max_error_rise = Some(1)), "add a route");
     harness.create(service("web"));
 }

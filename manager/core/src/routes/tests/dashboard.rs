@@ -46,10 +46,3 @@ fn the_dashboard_shares_its_host_with_no_service() {
         "reserved for the built-in dashboard",
     );
 }
-
-#[test]
-fn the_dashboard_needs_the_feature_level_of_routes() {
-    let mut harness = harness();
-    harness.edit_cluster(|cluster| cluster.feature_level = 11);
-    assert!(set_host(&mut harness, Some("ui.test")).unwrap_err().contains("needs feature level 12"));
-}

@@ -151,17 +151,6 @@ fn users_can_only_force_an_update_of_the_edge_service() {
 }
 
 #[test]
-fn routed_tasks_avoid_nodes_below_the_feature_level() {
-    let mut harness = harness();
-    let old = harness.add(node(2));
-    harness.edit_node(old, |node| node.description.as_mut().unwrap().feature_level = 11);
-    let web = harness.create(service("web").replicas(2).route("shop.test", 8000));
-    let agent = harness.create(service("agent").global().route("agent.test", 8000));
-    harness.settle();
-    assert_eq!((nodes_of(&harness, web), nodes_of(&harness, agent)), (vec![1], vec![1]));
-}
-
-#[test]
 fn the_ingress_table_marks_the_proxies_and_their_backends() {
     let (mut harness, web) = routed();
     let versions =

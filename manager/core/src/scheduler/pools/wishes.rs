@@ -23,9 +23,6 @@ pub(super) struct Wishes<'a> {
     shared_devices: &'a BTreeSet<String>,
     ports: Vec<PortNumber>,
     is_routed: bool,
-    has_newer_routes: bool,
-    has_kernel_options: bool,
-    has_hooks: bool,
     is_edge: bool,
     pub traits: Vec<Trait<'a>>,
 }
@@ -49,9 +46,6 @@ impl<'a> Wishes<'a> {
             shared_devices: &spec.rules.shared_devices,
             ports: host_ports(need.spec).collect(),
             is_routed: need.spec.is_routed(),
-            has_newer_routes: need.spec.routes.iter().any(|route| route.level_13_option().is_some()),
-            has_kernel_options: need.spec.task.container.kernel.is_some(),
-            has_hooks: spec.container.has_hooks(),
             is_edge: spec.edge,
             traits,
         }

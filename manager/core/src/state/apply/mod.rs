@@ -14,10 +14,7 @@ use super::{
     invariants::{ports::PortNumber, route_claims::check_cluster_put},
     records::catalog_change::CatalogError,
 };
-use proto::model::{
-    Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Service,
-    cluster::{HOMES_LEVEL, STORAGE_LEVEL},
-};
+use proto::model::{Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Service};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -286,9 +283,7 @@ impl State {
     fn put_cluster(&mut self, cluster: &Cluster) -> Event {
         // Who changes settings may have read them before the last network was made.
         let last_vni = self.cluster.as_ref().map_or(cluster.last_vni, |known| known.last_vni);
-        let knows_homes = |known: &Arc<Cluster>| known.feature_level >= HOMES_LEVEL;
-        let knew_homes = self.cluster.as_ref().is_some_and(knows_homes);
-        let (recorded_volumes, bound_devices) = (self.records_volumes(), self.has_level(STORAGE_LEVEL));
+        let level = self.cluster.as_ref().map_or(0, |known| known.feature_level);
         let has_same_sites = |known: &Arc<Cluster>| {
             known.spec.edge == cluster.spec.edge
                 && known.dns.zones == cluster.dns.zones
@@ -298,15 +293,7 @@ impl State {
             self.touch_sites();
         }
         self.cluster = Some(Arc::new(Cluster { version: self.version, last_vni, ..cluster.clone() }));
-        if !knew_homes && self.cluster.as_ref().is_some_and(knows_homes) {
-            self.note_all_homes();
-        }
-        if !recorded_volumes && self.records_volumes() {
-            self.record_existing_volumes();
-        }
-        if !bound_devices && self.has_level(STORAGE_LEVEL) {
-            self.bind_existing_devices();
-        }
+        self.migrate(level);
         put(ObjectId::Cluster)
     }
 

@@ -1,11 +1,11 @@
 //! Claims: the mounts of a spec that affect where its tasks run.
 
 use super::volume_binding::{is_of_one_slot, is_of_one_task, kept, shown};
-use crate::state::State;
+use crate::state::{State, levels::STORAGE_LEVEL};
 use proto::model::docker_data;
 use proto::model::{
-    Mount, MountKind, Name, ServiceMode, ServiceSpec, SlotKey, Template, cluster::STORAGE_LEVEL,
-    host_path::normalize, mount_options::ANYWHERE_LABEL,
+    Mount, MountKind, Name, ServiceMode, ServiceSpec, SlotKey, Template, host_path::normalize,
+    mount_options::ANYWHERE_LABEL,
 };
 use std::{collections::BTreeSet, path::Path};
 

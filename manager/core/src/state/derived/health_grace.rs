@@ -4,10 +4,10 @@
 //! belongs to the task and not to its spec, so existing stacks get it without an update.
 
 use super::claims::Claim;
-use crate::state::State;
+use crate::state::{State, levels::STORAGE_LEVEL};
 use proto::model::{
     FailureAction, Mount, MountKind, ProbeKind, RolloutState, Service, ServiceSpec, Stack, Task, TaskReason,
-    TaskState, cluster::STORAGE_LEVEL,
+    TaskState,
 };
 
 /// Returns whether a task that is being assigned gets the grace.

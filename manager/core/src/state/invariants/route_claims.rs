@@ -15,10 +15,11 @@ use super::{
 use crate::state::{
     Expect, ObjectId, State,
     derived::edge_service::{EDGE_PORTS, edge_service},
+    levels::VOLUMES_LEVEL,
 };
 use proto::model::{
-    Cluster, HostPattern, PayloadKind, PayloadName, Route, Service, ServiceSpec, cluster::RELEASES_LEVEL,
-    edge::EDGE_SERVICE, route::SITE_ROUTES_MAX,
+    Cluster, HostPattern, PayloadKind, PayloadName, Route, Service, ServiceSpec, edge::EDGE_SERVICE,
+    route::SITE_ROUTES_MAX,
 };
 use std::collections::BTreeMap;
 
@@ -133,7 +134,7 @@ fn check(
 }
 
 fn allows_port_handover(state: &State) -> bool {
-    state.cluster().is_some_and(|cluster| cluster.feature_level >= RELEASES_LEVEL)
+    state.has_level(VOLUMES_LEVEL)
 }
 
 /// Returns the edge service if `spec` publishes one of its ports. A deployment removes it first, and [`check_request`] rejects that

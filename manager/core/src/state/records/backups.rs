@@ -63,7 +63,7 @@ pub struct StoredPolicy {
     pub stack: Option<String>,
     /// When its schedule was set.
     pub since: Timestamp,
-    /// False for a policy from before feature level 14, which as the default covers only named volumes.
+    /// Always set, and unused. Version 0.4 omits host paths and anonymous volumes from a default policy without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub covers_all_storage: bool,
 }

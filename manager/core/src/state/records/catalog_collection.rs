@@ -8,10 +8,10 @@ use super::{
     catalog::{Catalog, ImageName, Repository, is_internal},
     project_archives::{self, used_by},
 };
-use crate::state::State;
+use crate::state::{State, levels::STORAGE_LEVEL};
 use proto::{
     content_digest::ContentDigest,
-    model::{ServiceSpec, Timestamp, cluster::STORAGE_LEVEL},
+    model::{ServiceSpec, Timestamp},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -27,7 +27,6 @@ fn a_paused_update_begins_no_slot_and_goes_on_when_resumed() {
 #[test]
 fn an_update_that_changes_only_a_spelling_resumes_a_paused_rollout() {
     let (mut harness, id) = harness(slowly());
-    harness.edit_cluster(|cluster| cluster.feature_level = 13);
     harness.update_image(id, "app:2");
     harness.run_for(Duration::from_secs(1));
     harness.control(id, Control::Pause).unwrap();

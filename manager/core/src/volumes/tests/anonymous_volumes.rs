@@ -87,16 +87,16 @@ fn a_task_stays_in_the_history_until_its_volume_is_adopted() {
 }
 
 #[test]
-fn only_an_adopted_volume_is_given_up_with_its_node() {
-    for (labels, waits) in [(&[KEPT_LABEL][..], true), (&[KEPT_LABEL, ADOPTED_LABEL][..], false)] {
+fn a_written_volume_holds_its_task_when_its_node_fails_whether_or_not_it_was_adopted() {
+    for labels in [&[KEPT_LABEL][..], &[KEPT_LABEL, ADOPTED_LABEL][..]] {
         let (mut harness, site, home) = running(labels, Contents::Data);
         harness.retire(home);
-        assert_eq!(harness.nodes_of(site) == [0], waits);
+        assert_eq!(harness.nodes_of(site), [0], "{labels:?}");
     }
 }
 
 #[test]
-fn an_adoption_waits_for_a_change_stays_on_the_node_and_survives_a_rollback() {
+fn an_adoption_stays_on_the_node_and_survives_a_rollback() {
     let deploy = |harness: &mut TestHarness, site: ServiceBuilder| {
         harness.deploy(stack("blog").service(site), false).unwrap();
         harness.settle();
@@ -105,8 +105,7 @@ fn an_adoption_waits_for_a_change_stays_on_the_node_and_survives_a_rollback() {
     let (mut harness, adopting) = (cluster(), || site(&[KEPT_LABEL, ADOPTED_LABEL]));
     let first = deploy(&mut harness, service("site"));
     harness.start(service("load").replicas(3).constraint(&format!("node.id=={}", first.node.unwrap())));
-    assert_eq!(deploy(&mut harness, adopting()).id, first.id);
-    for spec in [adopting().image("site:2"), service("site")] {
+    for spec in [adopting(), adopting().image("site:2"), service("site")] {
         let task = deploy(&mut harness, spec);
         assert_eq!((task.node, task.spec.task.container.mounts.len()), (first.node, 1));
     }
@@ -115,12 +114,11 @@ fn an_adoption_waits_for_a_change_stays_on_the_node_and_survives_a_rollback() {
 #[test]
 fn a_deployment_warns_if_the_new_task_cannot_adopt_the_volume() {
     type Edit = fn(&mut Node);
-    let cases: [(Edit, Option<&str>); 5] = [
+    let cases: [(Edit, Option<&str>); 4] = [
         (|_| (), None),
         (|node| node.spec.availability = Availability::Pause, Some("is paused")),
         (|node| node.spec.availability = Availability::Drain, Some("drained")),
         (|node| _ = node.spec.labels.insert("tier".into(), "old".into()), Some("placement rules")),
-        (|node| node.description.as_mut().unwrap().feature_level = 13, Some("before 0.4")),
     ];
     for (edit, cause) in cases {
         let mut harness = cluster();

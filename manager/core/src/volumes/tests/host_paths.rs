@@ -1,7 +1,10 @@
 //! Bind mounts.
 
 use super::*;
-use proto::model::{VolumeDevice, VolumeOptions, cluster::STORAGE_LEVEL};
+use proto::{
+    feature_level::PREVIOUS_LEVEL,
+    model::{VolumeDevice, VolumeOptions},
+};
 
 #[test]
 fn tasks_go_to_the_node_that_has_the_source() {
@@ -137,7 +140,7 @@ fn nested_paths_of_a_stack_share_a_node() {
 #[test]
 fn a_volume_that_binds_a_directory_holds_its_task_unless_that_is_on_a_network() {
     for (contents, nodes) in [(Contents::Data, [0]), (Contents::External, [2])] {
-        for level in [STORAGE_LEVEL - 1, STORAGE_LEVEL] {
+        for level in [13, PREVIOUS_LEVEL] {
             let mut harness = cluster();
             harness.edit_cluster(|cluster| cluster.feature_level = level);
             harness.add(node(9).manager());
@@ -150,9 +153,9 @@ fn a_volume_that_binds_a_directory_holds_its_task_unless_that_is_on_a_network() 
             let options = VolumeOptions { device: Some(device), ..Default::default() };
             let db =
                 harness.start(service("db").mount(MountKind::Volume { name: Some("db".into()), options }));
-            assert_eq!(harness.state.bound_to("db", id(1)).count(), usize::from(level == STORAGE_LEVEL));
-            advertise(&mut harness, STORAGE_LEVEL);
-            harness.edit_cluster(|cluster| cluster.feature_level = STORAGE_LEVEL);
+            assert_eq!(harness.state.bound_to("db", id(1)).count(), usize::from(level == PREVIOUS_LEVEL));
+            advertise(&mut harness, PREVIOUS_LEVEL);
+            harness.edit_cluster(|cluster| cluster.feature_level = PREVIOUS_LEVEL);
             harness.observe(
                 1,
                 [Observation { host_contents: Some(contents), ..found("db", Contents::External) }],
@@ -166,7 +169,7 @@ fn a_volume_that_binds_a_directory_holds_its_task_unless_that_is_on_a_network() 
 #[test]
 fn a_used_directory_is_required_on_nodes_that_can_check_it() {
     for (path, level, is_required) in
-        [(PATH, STORAGE_LEVEL, true), (PATH, STORAGE_LEVEL - 1, false), ("/run/db", STORAGE_LEVEL, false)]
+        [(PATH, PREVIOUS_LEVEL, true), (PATH, 13, false), ("/run/db", PREVIOUS_LEVEL, false)]
     {
         let mut harness = cluster();
         harness.edit_node(id(1), |node| node.description.as_mut().unwrap().feature_level = level);

@@ -5,7 +5,7 @@ use crate::state::{
     State,
     records::volumes::{Owner, Status},
 };
-use proto::model::cluster::VOLUMES_LEVEL;
+use proto::feature_level::PREVIOUS_LEVEL;
 
 #[test]
 fn an_unchanged_inventory_changes_nothing() {
@@ -43,7 +43,7 @@ fn a_volume_keeps_its_owner_until_it_is_removed() {
 #[test]
 fn an_upgrade_records_split_volumes_and_host_paths_and_moves_no_task() {
     let mut harness = cluster();
-    harness.edit_cluster(|cluster| cluster.feature_level = VOLUMES_LEVEL - 1);
+    harness.edit_cluster(|cluster| cluster.feature_level = 12);
     let services = [
         service("web").of_stack("a").volume("data"),
         service("worker").volume("data"),
@@ -52,7 +52,7 @@ fn an_upgrade_records_split_volumes_and_host_paths_and_moves_no_task() {
     let services = services.map(|service| harness.start(service));
     assert_eq!(harness.state.volumes().count(), 0);
     let before = services.map(|service| harness.live(service));
-    harness.edit_cluster(|cluster| cluster.feature_level = VOLUMES_LEVEL);
+    harness.edit_cluster(|cluster| cluster.feature_level = PREVIOUS_LEVEL);
     harness.settle();
     assert_eq!(services.map(|service| harness.live(service)), before);
     assert!(

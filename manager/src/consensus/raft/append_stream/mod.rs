@@ -13,7 +13,7 @@ use std::{
 };
 use tokio::{sync::mpsc, time::timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Request, Status, Streaming, transport::Channel};
+use tonic::{Request, Status, Streaming, transport::Channel};
 
 /// A larger message has a call of its own, in bytes: both ends keep room for the largest one as long as a call lasts.
 const SHARED_BYTES_MAX: usize = 64 << 10;
@@ -32,8 +32,6 @@ enum Kept {
     Answered,
     /// The call that it was answered in.
     Open(Box<Call>),
-    /// The follower's program knows no such call. It can't be replaced without a message that fails.
-    Older,
 }
 
 struct Call {
@@ -77,11 +75,8 @@ impl AppendStream {
 
 async fn open(client: &mut RaftClient<Channel>) -> Result<Kept, Status> {
     let (messages, to_send) = mpsc::channel(1);
-    match client.append_each(ReceiverStream::new(to_send)).await {
-        Ok(answers) => Ok(Kept::Open(Box::new(Call { messages, answers: answers.into_inner() }))),
-        Err(status) if status.code() == Code::Unimplemented => Ok(Kept::Older),
-        Err(status) => Err(status),
-    }
+    let answers = client.append_each(ReceiverStream::new(to_send)).await?.into_inner();
+    Ok(Kept::Open(Box::new(Call { messages, answers })))
 }
 
 impl Call {

@@ -9,7 +9,7 @@ use proto::wire::{
 use tokio::{net::TcpListener, sync::Notify};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{
-    Response,
+    Code, Response,
     transport::{Endpoint, Server},
 };
 
@@ -21,7 +21,6 @@ const STUCK: &[u8] = b"stuck";
 
 #[derive(Clone, Default)]
 struct Echo {
-    is_older: bool,
     calls: Arc<Mutex<Vec<&'static str>>>,
     is_stuck: Arc<Notify>,
 }
@@ -68,9 +67,6 @@ impl Raft for Echo {
         request: Request<Streaming<RaftMessage>>,
     ) -> RpcResult<Self::AppendEachStream> {
         self.calls.lock().unwrap().push("each");
-        if self.is_older {
-            return Err(Status::unimplemented(""));
-        }
         let echo = self.clone();
         Ok(Response::new(request.into_inner().and_then(move |message| echo.clone().answer(message)).boxed()))
     }
@@ -149,15 +145,4 @@ async fn nobody_waits_behind_a_message_that_is_under_way_or_was_given_up() {
     }
     leader.talk().await;
     assert_eq!(follower.calls(), "one each one each");
-}
-
-#[tokio::test]
-async fn an_older_follower_is_asked_once_and_again_after_it_was_away() {
-    let follower = Echo { is_older: true, ..Echo::default() };
-    let leader = follower.start().await;
-    for _ in 0..2 {
-        leader.talk().await;
-        leader.send(WRONG, LONG).await.unwrap_err();
-        assert_eq!(follower.calls(), "one each one one one one one");
-    }
 }

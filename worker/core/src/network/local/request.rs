@@ -52,8 +52,6 @@ pub struct Surroundings {
     pub pools: Vec<AddressPool>,
     /// The names of the host's interfaces.
     pub interfaces: Vec<String>,
-    /// Whether the node must stay able to return to a version without Linux bridges.
-    pub is_upgrade_held: bool,
 }
 
 /// Returns the network for a request.
@@ -115,7 +113,6 @@ pub fn create(
     }
     let obstacle = match routes.iter().find(is_shadowed) {
         _ if network.spec.kind != NetworkKind::Bridge => Some("it requires the bridge driver".to_owned()),
-        _ if around.is_upgrade_held => Some("run `shoal swarm upgrade --finalize` first".to_owned()),
         route => route
             .map(|route| format!("a bridge would hide the host's route to {route}: choose another subnet")),
     };

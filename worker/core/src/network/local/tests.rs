@@ -24,7 +24,6 @@ fn created(spec: wire::NetworkSpec, existing: &LocalNetworks) -> Result<LocalNet
         routes: ["172.18.4.0/24", "0.0.0.0/1", "128.0.0.0/1"].map(|route| route.parse().unwrap()).into(),
         pools: Vec::new(),
         interfaces: vec!["eth0".into()],
-        is_upgrade_held: false,
         cluster: vec!["172.19.0.0/16".parse().unwrap()],
     };
     let request = wire::CreateLocalNetworkRequest { spec: Some(spec), ..Default::default() };
@@ -155,12 +154,4 @@ fn dynamic_ipv6_addresses_come_from_the_range() {
     join(&mut networks, 1, "fd00:1::1:3").unwrap();
     join(&mut networks, 2, "").unwrap();
     assert_eq!(ask(&networks, "c2", Kind::Ipv6), addresses(&["fd00:1::1:4"]));
-}
-
-#[test]
-fn a_network_gets_no_bridge_while_an_upgrade_can_be_rolled_back() {
-    let request = wire::CreateLocalNetworkRequest { spec: Some(spec(&[])), ..Default::default() };
-    let around = Surroundings { is_upgrade_held: true, ..Default::default() };
-    let network = create(request, (ID, Timestamp(5)), &LocalNetworks::default(), &around).unwrap();
-    assert!(network.is_routed && network.bridge().is_none());
 }

@@ -6,7 +6,7 @@ use crate::{
 };
 use proto::model::{
     Availability, DesiredState, NodeId, RolloutOrder, ServiceId, TaskState, VolumeDevice, VolumeOptions,
-    cluster::HOMES_LEVEL, mount_options::SHARED_LABEL,
+    mount_options::SHARED_LABEL,
 };
 use std::time::Duration;
 
@@ -244,24 +244,6 @@ fn a_rollback_returns_to_the_volume_of_the_spec_before() {
     harness.rollback(db);
     harness.settle();
     assert_eq!(place(&harness, db), home);
-}
-
-#[test]
-fn data_from_before_all_managers_knew_of_homes_is_found() {
-    let mut harness = TestHarness::new();
-    harness.edit_cluster(|cluster| cluster.feature_level = HOMES_LEVEL - 1);
-    let nodes = [1, 2].map(|n| harness.add(node(n)));
-    let db = harness.create(service("db").volume("data"));
-    harness.settle();
-    let slots = |harness: &TestHarness| harness.state.slots_with_data(&"db".parse().unwrap()).len();
-    assert_eq!(slots(&harness), 0, "older programs don't know them, and all have to have the same state");
-    // No task runs when it becomes known.
-    nodes.into_iter().for_each(|id| harness.drain(id));
-    harness.settle();
-    harness.edit_cluster(|cluster| cluster.feature_level = HOMES_LEVEL);
-    harness.settle();
-    assert_eq!(slots(&harness), 1);
-    assert!(waiting(&harness, db).unwrap().starts_with("cannot return to its data"));
 }
 
 #[test]

@@ -1,24 +1,21 @@
 //! `swarm upgrade` over a real sshd, under load: a broken release, forward, back, forward again, and `--finalize`.
 
-use crate::{
-    servers::site::{Machine, Site},
-    upgrade::{raises_level, released_level},
-};
+use crate::servers::site::{Machine, Site};
 use anyhow::{Context, Result, ensure};
-use proto::model::cluster::{FEATURE_LEVEL, PATH_MTU_LEVEL};
+use proto::feature_level::FEATURE_LEVEL;
 use std::{fs, net::SocketAddr, path::Path, process::Command};
 use tests::{
     cluster::{Load, program_before},
     images,
 };
 
-/// The current binary, because 0.2 has no such command, and only the new version can finalize.
+/// The current binary, because only the new version can finalize.
 const UPGRADE: &str = "cd $SHARED; ./shoal swarm upgrade";
 const NAMES: [&str; 4] = ["m1", "m2", "m3", "w1"];
 /// The version of the broken package, which is higher than that of any release.
 const BROKEN_VERSION: &str = "99.0.0";
 
-/// Returns the version that a binary prints. For release 0.2, that is 0.1.0.
+/// Returns the version that a binary prints.
 fn version_of(binary: &Path) -> Result<String> {
     let line = String::from_utf8(Command::new(binary).arg("--version").output()?.stdout)?;
     Ok(line.split_whitespace().nth(1).with_context(|| format!("no version in {line:?}"))?.to_owned())
@@ -126,12 +123,7 @@ fn swarm_upgrade_stops_at_a_broken_package_and_goes_forward_back_and_forward_und
     upgrade("--packages new", 0, &["Node w1", "Node m2", "Node m3", "Node m1", "--finalize"])?;
     ensure!(versions(m1)? == new);
     // `status` detects a hold only by the lower feature level.
-    if raises_level()? {
-        m1.expect("shoal status || true", 0, &["the upgrade awaits"])?;
-    }
-    if released_level()? < PATH_MTU_LEVEL {
-        m1.expect("shoal swarm update --data-path-mtu 1500", 2, &["the cluster has level 12"])?;
-    }
+    m1.expect("shoal status || true", 0, &["the upgrade awaits"])?;
     upgrade("--packages old", 0, &["All nodes run the version of these packages"])?;
     ensure!(versions(m1)? == old);
     upgrade("--finalize", 0, &["no upgrade to finalize"])?;

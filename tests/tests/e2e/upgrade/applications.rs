@@ -1,8 +1,6 @@
-//! Upgrades with the features that 0.1 lacks: routes, certificates, encryption, builds and Docker Compose.
+//! Upgrades with  routes, certificates, encryption, builds and Docker Compose.
 
-mod over_ssh;
-
-use super::{cli, level, released_level, restart};
+use super::{cli, level, restart};
 use crate::{
     docker_builds::build_clients,
     encryption::{SECOND_PORT, await_healthy, capture::Capture, public_keys},
@@ -12,7 +10,7 @@ use crate::{
     },
 };
 use anyhow::{Result, ensure};
-use proto::model::cluster::{FEATURE_LEVEL, VOLUMES_LEVEL};
+use proto::feature_level::FEATURE_LEVEL;
 use std::{collections::BTreeMap, fs, path::Path};
 use tests::{
     cluster::{ANY_DISK, SOON, TestCluster, program, program_before},
@@ -54,7 +52,7 @@ fn observe(cluster: &TestCluster, client: &Client) -> Result<Observed> {
 fn deploy(cluster: &TestCluster, released: &Path, ca: &Authority) -> Result<()> {
     cluster.load_example("1")?;
     fs::create_dir(cluster.dir().join("shop"))?;
-    fs::write(cluster.dir().join("shop/compose.yaml"), include_str!("../stack.yaml"))?;
+    fs::write(cluster.dir().join("shop/compose.yaml"), include_str!("stack.yaml"))?;
     fs::write(cluster.dir().join("tls.pem"), ca.issue(WEB_HOST, 1, DAY)?.bundle())?;
     let settings = "swarm update --encrypt --edge-constraint node.platform.os==linux";
     for line in [settings, "secret create tls tls.pem", DEPLOY] {
@@ -121,7 +119,7 @@ fn a_built_stack_keeps_its_tasks_routes_certificates_and_encryption() -> Result<
 }
 
 #[test]
-fn a_stack_with_a_split_volume_and_binds_keeps_its_tasks_and_gets_a_warning() -> Result<()> {
+fn a_stack_with_a_shared_volume_and_binds_keeps_its_tasks() -> Result<()> {
     const SERVICES: [&str; 2] = ["data_one", "data_two"];
     let Some(released) = program_before() else { return Ok(()) };
     let cluster = TestCluster::start_as(&released, 1, 1, &ANY_DISK)?;
@@ -130,7 +128,7 @@ fn a_stack_with_a_split_volume_and_binds_keeps_its_tasks_and_gets_a_warning() ->
     // Every node has the project, so its paths are bind mounts in all versions.
     let project = cluster.shared_dir("data")?;
     let file = project.join("compose.yaml").display().to_string();
-    fs::write(&file, include_str!("../data.yaml"))?;
+    fs::write(&file, include_str!("data.yaml"))?;
     fs::write(project.join("site.conf"), "before\n")?;
     cli(&cluster, &released, &format!("stack deploy -c {file} data"))?;
     for service in SERVICES {
@@ -141,9 +139,7 @@ fn a_stack_with_a_split_volume_and_binds_keeps_its_tasks_and_gets_a_warning() ->
     };
     let before = tasks()?;
     let nodes = Vec::from_iter(before.iter().flat_map(|(running, _)| running).map(|(_, node, _)| node));
-    // From 0.3 on, both tasks run on one node, and there must be no warning.
-    let is_split = released_level()? < VOLUMES_LEVEL;
-    ensure!(matches!(nodes[..], [one, two] if (one != two) == is_split), "unexpected placement: {before:?}");
+    ensure!(matches!(nodes[..], [one, two] if one == two), "unexpected placement: {before:?}");
 
     for node in ["w1", "m1"] {
         restart(&cluster, node, &program()?)?;
@@ -155,24 +151,17 @@ fn a_stack_with_a_split_volume_and_binds_keeps_its_tasks_and_gets_a_warning() ->
     let upgraded = tasks()?;
     ensure!(upgraded == before, "the upgrade changed {before:?} to {upgraded:?}");
 
-    let output = cluster.run("m1", &["stack", "deploy", "-c", &file, "data"])?;
-    let stderr = String::from_utf8(output.stderr)?;
-    let warning = "volume data_uploads has a separate copy on each of the nodes";
-    ensure!(output.status.success() && stderr.contains(warning) == is_split, "{stderr}");
+    cluster.shoal(&["stack", "deploy", "-c", &file, "data"])?;
     let deployed = tasks()?;
     ensure!(deployed == before, "the deployment changed {before:?} to {deployed:?}");
 
-    // Each replacement returns to its own copy of the volume, and the binds are still live.
+    // Each replacement returns to the volume, and the binds are still live.
     fs::write(project.join("site.conf"), "after\n")?;
     for service in SERVICES {
         cluster.shoal(&["service", "update", "-q", "--force", service])?;
         let found =
             cluster.shoal(&["exec", service, "sh", "-c", "echo /uploads/* /state/*; cat /site.conf"])?;
-        let uploads = if is_split {
-            format!("/uploads/{service}")
-        } else {
-            "/uploads/data_one /uploads/data_two".to_owned()
-        };
+        let uploads = "/uploads/data_one /uploads/data_two";
         ensure!(found == format!("{uploads} /state/data_one /state/data_two\nafter\n"), "{service}: {found}");
     }
     cluster.shoal(&["stack", "rm", "data"])?;

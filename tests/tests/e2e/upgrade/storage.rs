@@ -1,4 +1,4 @@
-//! An upgrade with the features that 0.2 lacks: releases, project files, snapshots, a bucket, alert channels and Linux bridges.
+//! Upgrades with releases, project files, snapshots, a bucket, alert channels and Linux bridges.
 
 use super::{cli, level, restart};
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
     },
 };
 use anyhow::{Context, Result, ensure};
-use proto::model::cluster::FEATURE_LEVEL;
+use proto::feature_level::FEATURE_LEVEL;
 use std::{fs, path::Path};
 use tests::cluster::{ANY_DISK, SOON, TestCluster, program, program_before};
 
