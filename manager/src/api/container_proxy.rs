@@ -247,11 +247,7 @@ fn silent(state: &State, ContainerLocation { task, node }: ContainerLocation, si
     let name = state.node(node).and_then(|node| node.description.as_ref()).map(|said| said.hostname.clone());
     let name = name.unwrap_or_else(|| node.to_string());
     let text = format!("cannot reach container {task} on node {name}: {silence}");
-    match silence {
-        Silence::Old => Status::failed_precondition(text),
-        Silence::Absent | Silence::Lost | Silence::Late => Status::unavailable(text)
-            .with_object(ErrorReason::NodeUnreachable, ErrorObject::new("node", name)),
-    }
+    Status::unavailable(text).with_object(ErrorReason::NodeUnreachable, ErrorObject::new("node", name))
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ pub struct Containers {
 
 #[derive(Default)]
 struct Known {
-    /// The sessions of nodes whose agents know such demands.
+    /// The current session of each node.
     serving: BTreeMap<NodeId, u64>,
     waiting: BTreeMap<String, Waiting>,
 }
@@ -47,7 +47,7 @@ struct Waiting {
 }
 
 impl Containers {
-    /// Notes that the agent in this session can be asked.
+    /// Records a node's new session.
     pub fn serves(&self, node: NodeId, session: u64) {
         self.known().serving.insert(node, session);
     }
@@ -75,7 +75,7 @@ impl Containers {
         {
             let mut known = self.known();
             if known.serving.get(&node) != Some(&session) {
-                return Err(Silence::Old);
+                return Err(Silence::Absent);
             }
             // First, since the answer may come at once.
             known.waiting.insert(id.clone(), Waiting { node, session, inputs, answer });
@@ -196,6 +196,6 @@ mod tests {
         let (lost, ()) = tokio::join!(silence(&containers, &hub, NODE, PATIENCE), ends);
         assert_eq!(lost, Some(Silence::Lost));
         let again = silence(&containers, &hub, NODE, PATIENCE).await;
-        assert_eq!(again, Some(Silence::Old), "it has not said that it can");
+        assert_eq!(again, Some(Silence::Absent));
     }
 }

@@ -42,9 +42,6 @@ pub enum Silence {
     /// It took too long.
     #[error("it did not respond within {PATIENCE:?}")]
     Late,
-    /// It can't answer such a question.
-    #[error("its daemon is too old to support this request")]
-    Old,
 }
 
 impl NetworkQuestions {

@@ -90,7 +90,6 @@ impl dispatcher_server::Dispatcher for DispatcherService {
         let Some(AgentMessage { kind: Some(agent_message::Kind::Register(register)) }) = first else {
             return Err(Status::invalid_argument("the first message of a session must be the registration"));
         };
-        let serves_containers = register.serves_containers;
         registration::record(&self.store, self.clock, node, &caller, register).await?;
         let (period, generation) = match self.store.snapshot().cluster() {
             Some(cluster) if self.leadership.my_term() == Some(term) => {
@@ -108,9 +107,7 @@ impl dispatcher_server::Dispatcher for DispatcherService {
             Kind::Registered(Registered { heartbeat_period_ms, generation, feature_level: FEATURE_LEVEL });
         messages.try_send(Ok(ManagerMessage { kind: Some(registered) })).expect("the queue is new");
         let seat = self.hub.open(node, via, number, messages.clone(), self.clock.now());
-        if serves_containers {
-            self.containers.serves(node, number);
-        }
+        self.containers.serves(node, number);
         let session = Session { service: self.clone(), node, number, term, period, seat, messages };
         let span = info_span!("session", %node, number);
         tokio::spawn(session.run(inbound).instrument(span));

@@ -89,13 +89,13 @@ pub struct ContainerSpec {
     /// Whether its standard input stays open, for those who attach.
     #[serde(default)]
     pub stdin_open: bool,
-    /// Its domain name and cgroup settings, if any is set. Needs feature level 13.
+    /// Its domain name and cgroup settings, if any is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kernel: Option<Box<KernelOptions>>,
-    /// Commands that run after each start, in order. Needs feature level 14.
+    /// Commands that run after each start, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub post_start: Vec<Hook>,
-    /// Commands that run before the stop signal, in order. Needs feature level 14.
+    /// Commands that run before the stop signal, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pre_stop: Vec<Hook>,
 }

@@ -17,9 +17,9 @@ pub struct ImageUpdates {
     pub tags: Option<TagRange>,
 }
 
-/// Part of the error of a task whose image cannot be pulled. Managers match it below feature level 13.
+/// Part of the error of a task whose image cannot be pulled.
 pub const PULL_FAILED: &str = "is not on this node and cannot be pulled";
-/// Start of the status message of a task that is pulling its image. Managers match it below feature level 13.
+/// Start of the status message of a task that is pulling its image.
 pub const PULLING_IMAGE: &str = "pulling image";
 
 /// What has come of following an image.

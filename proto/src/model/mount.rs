@@ -46,7 +46,7 @@ pub enum MountKind {
         size_bytes: Option<u64>,
         /// Permission bits of its root, 1777 by default.
         mode: Option<u32>,
-        /// Other mount options; needs feature level 8.
+        /// Other mount options.
         #[serde(default, skip_serializing_if = "TmpfsMountOptions::is_empty")]
         options: TmpfsMountOptions,
     },

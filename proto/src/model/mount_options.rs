@@ -23,7 +23,7 @@ pub struct BindOptions {
     pub recursion: Recursion,
     /// Whether a source that is missing is made, as a folder.
     pub create_source: bool,
-    /// Whether tasks are placed without regard to the source, as for logs and caches. Needs feature level 13.
+    /// Whether tasks are placed without regard to the source, as for logs and caches.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub anywhere: bool,
 }

@@ -40,7 +40,7 @@ impl Name {
         Self::parse(text.to_owned(), NAME_CHARS_MAX)
     }
 
-    /// Whether the name exceeds a DNS label. Versions before feature level 14 accept that only of a standalone container.
+    /// Whether the name exceeds a DNS label.
     pub fn is_long(&self) -> bool {
         self.0.len() > NAME_CHARS_MAX
     }

@@ -23,7 +23,7 @@ pub struct PlacementRules {
     pub strategy: Option<PlacementStrategy>,
     /// The devices of its node that each task has by name. Of kinds that are asked for by number there are none.
     pub devices: DeviceChoices,
-    /// The kinds of devices, requested by name or by count, that other tasks may use too. Needs feature level 14.
+    /// The kinds of devices, requested by name or by count, that other tasks may use too.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub shared_devices: BTreeSet<String>,
 }

@@ -7,7 +7,7 @@ use crate::content_digest::ContentDigest;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The label with the [`SentPaths`] as JSON. This is a stored format, from feature level 14.
+/// The label with the [`SentPaths`] as JSON. This is a stored format.
 pub const SENT_LABEL: &str = "shoal.project.sent";
 
 /// The sent paths of a service, by host path or volume name.

@@ -57,7 +57,7 @@ pub struct ServiceSpec {
     /// Opaque data of the API that submitted the spec. It has no effect on tasks.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub client_data: String,
-    /// Restrictions of the options that a limited user has set. Needs feature level 14.
+    /// Restrictions of the options that a limited user has set.
     #[serde(default, skip_serializing_if = "ServiceScope::is_unrestricted")]
     pub scope: ServiceScope,
 }
@@ -134,7 +134,7 @@ pub struct TaskSpec {
     /// Whether it is an edge proxy, which runs the node's own binary instead of an image. Only managers set it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub edge: bool,
-    /// Set for a follower. Needs feature level 14.
+    /// Set for a follower.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<Follows>,
 }

@@ -74,7 +74,7 @@ pub struct TaskExtras {
     /// Whether it only checks that its slot's replacement could start. Such a task never runs, and is not marked in the API.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub preflight: bool,
-    /// Whether its health check cannot fail it before the first success. Set at its assignment, from feature level 14.
+    /// Whether its health check cannot fail it before the first success. Set at its assignment.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub health_grace: bool,
     /// The volumes that earlier tasks have used on its node. If one has vanished, the node rejects the task.

@@ -99,7 +99,7 @@ impl Template {
         text.replace(OPEN, &[OPEN, QUOTED_OPEN, CLOSE].concat())
     }
 
-    /// Whether a template has escaped braces, which versions before feature level 8 reject.
+    /// Whether a template has escaped braces.
     pub fn has_escape(text: &str) -> bool {
         text.contains(QUOTED_OPEN)
     }

@@ -312,7 +312,7 @@ pub struct BackupTarget {
     pub region: String,
     /// The certificates that are trusted in place of the system's roots; empty for those.
     pub ca_pem: String,
-    /// About how much of the volumes' data is downloaded each day to check it. Needs feature level 14.
+    /// About how much of the volumes' data is downloaded each day to check it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify_limit_bytes: Option<u64>,
 }

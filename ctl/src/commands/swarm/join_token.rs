@@ -70,11 +70,11 @@ pub async fn run(session: &Session, args: JoinTokenArgs) -> Result<(), CliError>
     Ok(())
 }
 
-/// Whether a node advertises `addr` without having it. Older daemons list no addresses.
+/// Whether a node advertises `addr` without having it.
 fn advertises_foreign_address(info: &InfoResponse, addr: &str) -> bool {
     let (Some(node), Ok(parsed)) = (&info.description, addr.parse::<SocketAddr>()) else { return false };
     let is_own = parsed.ip().is_loopback() || node.addresses.contains(&parsed.ip().to_string());
-    info.advertise_addr == addr && !node.addresses.is_empty() && !is_own
+    info.advertise_addr == addr && !is_own
 }
 
 async fn ls(session: &Session, args: &LsArgs) -> Result<(), CliError> {
@@ -115,6 +115,5 @@ mod tests {
         assert!(is_foreign(&["192.0.2.7"], "192.0.2.1:2377"));
         assert!(!is_foreign(&["192.0.2.1"], "192.0.2.1:2377"));
         assert!(!is_foreign(&["192.0.2.7"], "192.0.2.2:2377"), "another manager");
-        assert!(!is_foreign(&[], "192.0.2.1:2377"), "an older daemon");
     }
 }

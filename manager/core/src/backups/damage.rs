@@ -75,7 +75,7 @@ impl BackupSet {
         }
     }
 
-    /// Records the snapshots whose only copy is missing from a listing, unless they have expired. Needs feature level 14.
+    /// Records the snapshots whose only copy is missing from a listing, unless they have expired.
     pub fn record_destroyed(
         &mut self,
         location: Location,

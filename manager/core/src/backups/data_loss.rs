@@ -12,7 +12,7 @@ const SHRINK_FACTOR: u64 = 3;
 const SHRINK_BYTES_MIN: u64 = 1_000_000;
 
 impl BackupSet {
-    /// Compares the newest snapshot with its predecessor, and records or ends a loss. Needs feature level 14.
+    /// Compares the newest snapshot with its predecessor, and records or ends a loss.
     pub(super) fn detect_loss(&mut self, now: Timestamp) {
         let Some(newest) = self.snapshots.first() else { return };
         // A dump and the files have unrelated sizes.

@@ -191,7 +191,7 @@ fn maintenance_due(state: &State, set: &BackupSet, now: Timestamp) -> Option<Tim
     let lacks_copies = || !missing_copies(state, set, now).is_empty();
     let has_new_bucket = set.maintained_at < Some(state.backups().target_since);
     let interval = match most_expired {
-        // A cluster below feature level 14 counts no failures.
+        // Releases before 0.4 stored errors without a count.
         _ if set.maintenance_error.is_some() && !has_new_bucket => {
             set.maintenance_failures.checked_sub(1).map_or(HOUR, |retries| {
                 let max = if set.damaged.is_empty() && lacks_copies() { HOUR } else { DAY };

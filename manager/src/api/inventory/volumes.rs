@@ -5,7 +5,7 @@ use crate::{
     api::volume_access::{check_access, check_stack},
     clock::Clock,
     consensus::author::Author,
-    dispatcher::{QUERY_TIMEOUT, QueryError, Silence},
+    dispatcher::{QUERY_TIMEOUT, QueryError},
     rpc::status::{of_find, of_propose},
 };
 use manager_core::{
@@ -104,8 +104,7 @@ impl InventoryService {
     async fn remove_from_node(&self, node: NodeId, name: &str) -> Result<(), String> {
         let query = NodeQuery { remove_volume: name.to_owned(), ..Default::default() };
         match self.refresh.queries.query(node, query, REMOVAL_TIMEOUT).await {
-            Ok(result) if result.is_removed => Ok(()),
-            Ok(_) => Err(format!("{}: upgrade it, or run `shoal volume rm` there", Silence::Old)),
+            Ok(_) => Ok(()),
             Err(QueryError::Failed(cause)) => Err(cause),
             Err(error) => {
                 Err(format!("{error}; the removal may still complete: see `shoal volume ls --cluster`"))

@@ -127,8 +127,10 @@ impl Upgrade<'_> {
             is_held |= member.shell.probe().await.map_err(member.failed())?.held_from.is_some();
         }
         Ok(self.session.printer.line(match is_held {
-            true => "All nodes run the new version. Enable its features with 'shoal swarm upgrade --finalize'; until then, \
-                     the previous packages roll the upgrade back.",
+            true => {
+                "All nodes run the new version. Finish with 'shoal swarm upgrade --finalize'; until then, \
+                     the previous packages roll the upgrade back."
+            }
             false => "All nodes run the version of these packages.",
         })?)
     }
