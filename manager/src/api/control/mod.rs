@@ -1,6 +1,7 @@
 //! Control API: the RPCs that users and their tools send to the cluster, one file per resource.
 
 mod addresses;
+mod apply_stack;
 mod clusters;
 mod connections;
 mod container_writers;

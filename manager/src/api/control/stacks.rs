@@ -1,48 +1,26 @@
-//! Stacks: everything of one asked for, and answered, at once.
+//! Lists and removes stacks, and converts their specs and changes.
 
-use super::{
-    ControlService, addresses, container_writers, image_access::requested_image, releases, services,
-    stack_payloads, validation,
-};
+use super::{ControlService, addresses, releases, services, stack_payloads, validation};
 use crate::{
-    caller::{CallerKind, caller_of},
-    clock::{Clock, RandomIds},
+    clock::RandomIds,
     consensus::store::ProposeError,
-    rpc::status::{of_find, of_problems, of_propose, of_source, of_stack_denial},
-    volume_backups::of_backup,
+    rpc::status::{of_find, of_problems, of_propose},
 };
 use manager_core::{
-    authz::{check_implicit_volumes, note_volumes, scope_warning, set_scope},
-    backups::declare_policies,
-    queries::{contacts::Liveness, find},
-    reconcile::dry_run::{self, DryRunTask},
-    releases::{Deployment, Started, deploy},
-    replication::declare_policies as declare_replication,
+    queries::find,
     requests::{
-        stack::{self, Action, Applied, NewIds, StackChange, StackObject},
+        stack::{self, Action, Applied, StackChange, StackObject},
         tool_warnings::tool_warnings,
-        ttl,
     },
     sources, stacks,
-    state::{
-        ObjectId, Refusal, State, Transaction,
-        records::{
-            releases::{Options, Origin},
-            volumes::ProjectPath,
-        },
-    },
-    volumes::{declare_external, project_paths},
+    state::{ObjectId, Refusal, State, Transaction},
 };
 use proto::{
-    convert::stack_contents,
     error_detail,
-    model::{
-        BackupPolicy, Id, IdSource, Name, NetworkId, PayloadKind, PayloadName, Problems, RegistryLogin,
-        Stack, StackService, StackSpec,
-    },
+    model::{Id, IdSource, Name, NetworkId, PayloadKind, PayloadName, Problems, Stack, StackSpec},
     wire::{
-        self, ApplyStackRequest, ApplyStackResponse, GetStackRequest, ListStacksRequest, ListStacksResponse,
-        RemoveStackRequest, RemoveStackResponse,
+        self, ApplyStackResponse, GetStackRequest, ListStacksRequest, ListStacksResponse, RemoveStackRequest,
+        RemoveStackResponse,
         stack_change::{Action as WireAction, Kind},
     },
 };
@@ -51,196 +29,6 @@ use tonic::{Code, Request, Status};
 use tracing::info;
 
 impl ControlService {
-    pub(super) async fn apply_stack(
-        &self,
-        request: Request<ApplyStackRequest>,
-    ) -> Result<ApplyStackResponse, Status> {
-        let proof = match caller_of(&request)?.kind {
-            CallerKind::Person(proof) => Some(proof),
-            CallerKind::Local | CallerKind::Node { .. } | CallerKind::Stranger => None,
-        };
-        let ApplyStackRequest {
-            spec,
-            prune,
-            dry_run,
-            ttl_ms,
-            replaced_containers,
-            contents,
-            implicit_volumes,
-            external_volumes,
-            volume_backups,
-            replication,
-            registry_logins,
-            project_paths,
-            release,
-            text,
-        } = request.into_inner();
-        let is_ordered = release.is_some();
-        let wire::ReleaseOptions { message, commit, rollback_on_failure, cancel_running, snapshot } =
-            release.unwrap_or_default();
-        let origin = Origin { snapshot: self.snapshot_id(snapshot)?, ..self.origin(commit, message)? };
-        let options = Options { is_ordered, prune, rollback_on_failure, cancel_running };
-        let logins =
-            registry_logins.into_iter().filter_map(|(name, login)| Some((name.parse().ok()?, login.into())));
-        let logins: BTreeMap<Name, RegistryLogin> = logins.collect();
-        let wanted = spec.ok_or_else(|| Status::invalid_argument("the request has no stack"))?;
-        let (networks, payloads) = (new_networks(&wanted), stack_payloads::new_ids(&wanted));
-        let mut policies = BTreeMap::new();
-        for (volume, policy) in volume_backups {
-            let policy = BackupPolicy::try_from(policy)
-                .map_err(|error| Status::invalid_argument(format!("x-backup of volume {volume}: {error}")))?;
-            policies.insert(volume, policy);
-        }
-        let replication = BTreeMap::from_iter(replication);
-        let mut needs_probe = replication.values().any(|enabled| *enabled);
-        let (mut unprobed, mut admission, mut writers) = (None, None, None);
-        loop {
-            let state = self.state().await?;
-            let mut spec = checked(&state, wanted.clone(), &networks, &payloads)?;
-            for StackService { spec, .. } in &mut spec.services {
-                let present = state.service_named(&spec.name).map(|service| service.spec.clone());
-                note_volumes(spec, present.as_deref(), self.person());
-                set_scope(&state, spec, self.person());
-            }
-            // Also what comes to no change is answered with what there is.
-            if self.store.author().is_some_and(|author| !author.has_stack(&spec.name)) {
-                return Err(Status::permission_denied(format!("stack {} is outside your stacks", spec.name)));
-            }
-            let specs = spec.services.iter().map(|service| &service.spec).collect();
-            if unprobed.is_none()
-                && let Some(warnings) = self.refresh_volumes(specs).await?
-            {
-                unprobed = Some(warnings);
-                continue;
-            }
-            if std::mem::take(&mut needs_probe) {
-                self.replication.probe_nodes().await;
-                continue;
-            }
-            let declared = declare_external(&state, &spec, &external_volumes, &implicit_volumes);
-            check_implicit_volumes(&state, &spec, &implicit_volumes)
-                .map_err(|collision| Status::failed_precondition(collision.to_string()))?;
-            let (backups, mut warnings) =
-                declare_policies(&state, self.person(), &spec, &policies, Clock::wall())
-                    .map_err(of_backup)?;
-            let reports = self.replication.reports(&state);
-            let (replicated, replication_warnings) =
-                declare_replication(&state, &reports, self.person(), &spec, &replication)
-                    .map_err(of_backup)?;
-            warnings.extend(replication_warnings);
-            warnings.extend(unprobed.clone().unwrap_or_default());
-            warnings.extend(spec.services.iter().filter_map(|one| scope_warning(&one.spec)));
-            let contents = stack_contents(&spec, contents.clone()).map_err(of_problems)?;
-            let (networks, payloads) = (networks.clone(), payloads.clone());
-            let ids = NewIds { networks, payloads, ..NewIds::draw(&spec, &mut RandomIds) };
-            let names: Vec<Name> = spec.services.iter().map(|one| one.spec.name.clone()).collect();
-            let images = spec.services.iter().map(|one| requested_image(&one.spec, &logins)).collect();
-            let name = spec.name.clone();
-            let deployment =
-                Deployment { spec, contents, logins: logins.clone(), origin: origin.clone(), options };
-            let started = deploy(&state, deployment, &ids, self.clock.now()).map_err(of_refusals)?;
-            let source = sources::deployed(&state, proof, &name, &started, text.as_ref(), Clock::wall())
-                .map_err(of_source)?;
-            let Started { whole: applied, mut transaction, release } = started;
-            if source.is_some() && transaction.changes.is_empty() {
-                let objects = vec![format!("the source of stack {name}")];
-                transaction
-                    .changes
-                    .extend(self.store.author().and_then(|author| author.deed(&state, objects)));
-            }
-            transaction.changes.extend(source);
-            if admission.is_none() && !backups.changes.is_empty() {
-                admission = Some(self.volume_backups.admit_policies(&applied.state, &backups).await?);
-                continue;
-            }
-            warnings.extend(admission.clone().flatten());
-            if let Some(stack) = applied.state.stack(applied.stack) {
-                let (deployment, now) = (&mut transaction, self.clock.now());
-                ttl::renew(&state, stack, deployment, ttl_ms, &external_volumes, now)
-                    .map_err(|error| Status::failed_precondition(error.to_string()))?;
-            }
-            let paths = project_paths.iter().map(|(path, it)| {
-                (path.clone(), ProjectPath { source: it.source.clone(), is_file: it.is_file })
-            });
-            let recorded = project_paths::record(&applied.state, &name, paths.collect());
-            transaction
-                .changes
-                .extend(recorded.map_err(|error| Status::invalid_argument(error.to_string()))?);
-            transaction.changes.extend(declared.changes);
-            transaction.changes.extend(backups.changes);
-            transaction.expect.extend(replicated.expect);
-            transaction.changes.extend(replicated.changes);
-            self.check_route_secrets(&state, &applied.transaction)?;
-            let changes = applied.changes.iter().map(wire_change).collect();
-            // Proposing authorizes only the first batch, and a step must not run for a release that is denied later.
-            if let Some(author) = self.store.author() {
-                author.sign(&state, vec![applied.transaction.clone()]).map_err(of_stack_denial)?;
-            }
-            // This follows the authorization, because the result reveals which host paths containers mount.
-            let queries = container_writers::queries(&state, &applied.state, &name, &names);
-            if writers.is_none() && !queries.is_empty() {
-                let ignored: &[String] = if dry_run { &replaced_containers } else { &[] };
-                writers = Some(self.check_container_writers(&state, &name, queries, ignored).await?);
-                continue;
-            }
-            warnings.extend(writers.clone().unwrap_or_default());
-            if dry_run {
-                // After a real deployment, the client lists them with the routes.
-                warnings.extend(manager_core::routes::warnings(&applied.state, &names));
-                let changes = self.foreseen(&applied.state, changes).await?;
-                return answer(self, &applied.state, &applied, None, &names, changes, warnings);
-            }
-            self.admit_images(images).await?;
-            if !transaction.changes.is_empty() {
-                match self.store.propose(transaction).await {
-                    Ok(_) => info!(stack = %applied.stack, "stack changed"),
-                    // Something came first at the same moment: looked at again, it is named.
-                    Err(ProposeError::Refused(refusal)) if came_first(&refusal) => continue,
-                    Err(error) => return Err(of_propose(error)),
-                }
-            }
-            return answer(self, &self.store.snapshot(), &applied, release, &names, changes, warnings);
-        }
-    }
-
-    /// Adds to each service which of its tasks would be started and replaced.
-    async fn foreseen(
-        &self,
-        state: &State,
-        mut changes: Vec<wire::StackChange>,
-    ) -> Result<Vec<wire::StackChange>, Status> {
-        let liveness = Liveness { contacts: self.hub.contacts(), ..Liveness::default() };
-        let named = |change: &wire::StackChange| {
-            state.service_named(&change.name.parse().ok()?).map(|service| service.id)
-        };
-        let changed = |change: &&wire::StackChange| {
-            change.kind() == Kind::Service
-                && matches!(change.action(), WireAction::Create | WireAction::Update)
-        };
-        let services = changes.iter().filter(changed).filter_map(named).collect();
-        let (now, seen) = (self.clock.now(), state.clone());
-        // Each step is a decision on the whole cluster, and there are many.
-        let foreseen = tokio::task::spawn_blocking(move || {
-            dry_run::foresee(&seen, &services, now, &liveness, &mut RandomIds)
-        });
-        let foreseen = foreseen.await.map_err(|_| Status::internal("cannot compute the plan"))?;
-        for change in &mut changes {
-            let Some(service) = change.name.parse().ok().and_then(|name| state.service_named(&name)) else {
-                continue;
-            };
-            let own =
-                foreseen.iter().filter(|one| change.kind() == Kind::Service && one.service == service.id);
-            let planned = |one: &DryRunTask| wire::PlannedTask {
-                name: format!("{}.{}", change.name, one.slot),
-                replaces: one.replaces.map(|task| task.to_string()).unwrap_or_default(),
-                node_id: one.node.map(|node| node.to_string()).unwrap_or_default(),
-                message: one.message.clone(),
-            };
-            change.tasks = own.map(planned).collect();
-        }
-        Ok(changes)
-    }
-
     pub(super) async fn list_stacks(
         &self,
         _: Request<ListStacksRequest>,
@@ -319,14 +107,14 @@ pub(super) fn came_first(refusal: &Refusal) -> bool {
 }
 
 /// Ids for networks that may have to be made.
-fn new_networks(wanted: &wire::StackSpec) -> BTreeMap<Name, NetworkId> {
+pub(super) fn new_networks(wanted: &wire::StackSpec) -> BTreeMap<Name, NetworkId> {
     let names = wanted.networks.iter().filter_map(|network| network.name.parse().ok());
     names.map(|name| (name, Id::from_bits(RandomIds.next_bits()))).collect()
 }
 
 /// What a user asks for, with the networks, secrets and configs that are named found: those of the cluster, and those that
 /// the stack makes.
-fn checked(
+pub(super) fn checked(
     state: &State,
     mut wanted: wire::StackSpec,
     new: &BTreeMap<Name, NetworkId>,
