@@ -41,17 +41,17 @@ pub fn read_hidden() -> io::Result<String> {
 
 /// Reads all of standard input, and decodes it like a text file.
 pub fn read_text() -> io::Result<String> {
-    Ok(text::decode(&text::read_stream(io::stdin().lock())?)?.text)
+    text::decode(&text::read_stream(io::stdin().lock())?)
 }
 
 fn first_line(input: impl BufRead) -> io::Result<String> {
     let (mut input, mut bytes) = (input.take(text::BYTES_MAX), Vec::new());
     input.read_until(b'\n', &mut bytes)?;
-    // In UTF-16 and UTF-32, that byte may be in the middle of a character. Other input need not end after its first line.
+    // In UTF-16, that byte may be in the middle of a character. Other input need not end after its first line.
     if bytes.contains(&0) {
         input.read_to_end(&mut bytes)?;
     }
-    Ok(text::decode(&bytes)?.text.lines().next().unwrap_or_default().trim_end_matches('\r').to_owned())
+    Ok(text::decode(&bytes)?.lines().next().unwrap_or_default().trim_end_matches('\r').to_owned())
 }
 
 /// A terminal that does not show what is typed, until this is dropped.

@@ -21,7 +21,7 @@ pub fn generate(random: u128) -> TaskId {
 pub fn long(task_id: &str) -> String {
     let mut id = task_id.to_owned();
     if id.len() == ID_CHARS && !id.starts_with('0') && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        id.extend(Sha256::digest(task_id).iter().map(|byte| format!("{byte:02x}")));
+        id.push_str(&hex::encode(Sha256::digest(task_id)));
         id.truncate(LONG_CHARS);
     }
     id

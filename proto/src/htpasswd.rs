@@ -59,8 +59,8 @@ pub enum HtpasswdError {
     #[error("bcrypt cost {0} is out of range: use 4 to 14")]
     Cost(u8),
     /// A file that is not text.
-    #[error("the content is neither UTF-8 nor UTF-16: expected USER:HASH lines")]
-    Encoding,
+    #[error(transparent)]
+    Encoding(#[from] crate::text_file::EncodingError),
     /// A file without users, or with too many.
     #[error("found {0} users: expected 1 to {FILE_USERS_MAX} USER:HASH lines")]
     Count(usize),
@@ -85,7 +85,7 @@ pub fn parse(line: &str) -> Result<Entry<'_>, HtpasswdError> {
 
 /// Returns the validated lines of a file, without blank lines, `#` comments, and the comment field after a hash.
 pub fn parse_file(content: &[u8]) -> Result<Vec<String>, HtpasswdError> {
-    let text = crate::text_file::decode(content).ok_or(HtpasswdError::Encoding)?;
+    let text = crate::text_file::decode(content)?;
     let mut lines = Vec::new();
     for (index, line) in text.lines().map(str::trim).enumerate() {
         if !line.is_empty() && !line.starts_with('#') {

@@ -7,6 +7,7 @@
 
 pub mod aligned_timer;
 pub mod backoff;
+mod blocking;
 pub mod byte_size;
 pub mod container_id;
 pub mod content_digest;
@@ -33,10 +34,12 @@ pub mod shell;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod text_file;
+pub mod tls;
 pub mod tmpfs;
 pub mod traefik;
 pub mod wire;
 
+pub use blocking::blocking;
 pub use proto_macros::rpc_service;
 
 #[cfg(test)]

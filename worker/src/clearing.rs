@@ -2,7 +2,6 @@
 //! may be damaged or locked, and the worker may have failed. No worker of the node may run meanwhile.
 
 use crate::{
-    blocking::blocking,
     build,
     error::WorkerError,
     executor::{secret_files::SecretFiles, task_files::TaskFiles},
@@ -11,6 +10,7 @@ use crate::{
     task_store,
 };
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{NodeId, TaskId},
 };

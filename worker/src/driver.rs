@@ -1,7 +1,6 @@
 //! Drives the agent: tells it what happens, and does what it wants, in the order it needs.
 
 use crate::{
-    blocking::blocking,
     board::Board,
     clock::Clock,
     events::OwnEvents,
@@ -11,7 +10,7 @@ use crate::{
     session::{Incoming, Line},
     standalone::Wished,
 };
-use proto::model::TaskId;
+use proto::{blocking, model::TaskId};
 use std::{future::Future, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,

@@ -34,7 +34,6 @@
 //! * A container is never started before the ledger records the start.
 //! * No container stops because no manager is reachable, or because the daemon stops, unless live restore is off.
 
-mod blocking;
 mod board;
 mod build;
 mod clearing;

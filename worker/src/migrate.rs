@@ -1,7 +1,8 @@
 //! Migrations of a node's data directory. They are idempotent, and run before the agent.
 
-use crate::{blocking::blocking, error::WorkerError, storage::volumes::Volumes};
+use crate::{error::WorkerError, storage::volumes::Volumes};
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{Task, TaskId},
 };

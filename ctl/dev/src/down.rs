@@ -1,15 +1,14 @@
 //! Taking a development cluster down: every trace of it goes, whatever state a crash left it in.
 
 use crate::{
-    DownOptions, Error, OptionsError, ProcessId, RecordError, Roots, daemon,
-    error::blocking,
-    folders,
+    DownOptions, Error, OptionsError, ProcessId, RecordError, Roots, daemon, folders,
     host_link::HostLink,
     lock::Lock,
     members::{Scope, stop_replicator, stored_ids},
     mounts, process,
     record::Record,
 };
+use proto::blocking;
 use std::{collections::BTreeSet, time::Duration};
 
 /// How long daemons may take to end by themselves.
@@ -103,5 +102,5 @@ async fn stop_daemons(
         return Ok(());
     }
     progress(&format!("stopping {} daemons", daemons.len()));
-    blocking(move || process::stop(&daemons, GRACE, KILL_PATIENCE)).await
+    Ok(blocking(move || process::stop(&daemons, GRACE, KILL_PATIENCE)).await?)
 }

@@ -46,18 +46,4 @@ pub enum Error {
     /// Folders can't be made or removed.
     #[error(transparent)]
     Folder(#[from] FolderError),
-    /// Work on a thread of its own was lost.
-    #[error("a background thread panicked or was canceled by runtime shutdown")]
-    Thread(#[source] tokio::task::JoinError),
-}
-
-/// Does work that waits for the kernel on a thread where that holds nothing up.
-pub(crate) async fn blocking<T, E, W>(work: W) -> Result<T, Error>
-where
-    T: Send + 'static,
-    E: Send + 'static,
-    Error: From<E>,
-    W: FnOnce() -> Result<T, E> + Send + 'static,
-{
-    Ok(tokio::task::spawn_blocking(work).await.map_err(Error::Thread)??)
 }

@@ -3,7 +3,6 @@
 use crate::{
     Client, DaemonError, Error, ProcessId, Roots,
     daemon::{self, Launch},
-    error::blocking,
     fabric::{Fabric, Plug},
     folders,
     formation::{self, Patience},
@@ -12,7 +11,7 @@ use crate::{
     record::Record,
     roots::LOG,
 };
-use proto::model::Role;
+use proto::{blocking, model::Role};
 use rustix::process::Signal;
 use std::{
     net::{Ipv4Addr, Ipv6Addr},
@@ -140,13 +139,13 @@ impl Node {
     pub async fn kill(&self) -> Result<(), Error> {
         let Some(daemon) = self.daemon()? else { return Ok(()) };
         let alive = move || Ok(daemon.is_alive().then_some(daemon).into_iter().collect());
-        blocking(move || process::kill_all(KILL_PATIENCE, alive)).await
+        Ok(blocking(move || process::kill_all(KILL_PATIENCE, alive)).await?)
     }
 
     /// Ends the daemon as a restart of its service does: it takes leave of the others, and its containers go on.
     pub async fn stop(&self) -> Result<(), Error> {
         let daemon: Vec<ProcessId> = self.daemon()?.into_iter().collect();
-        blocking(move || process::stop(&daemon, STOP_PATIENCE, KILL_PATIENCE)).await
+        Ok(blocking(move || process::stop(&daemon, STOP_PATIENCE, KILL_PATIENCE)).await?)
     }
 
     /// The same node, which this copy starts as another program.

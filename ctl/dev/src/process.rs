@@ -6,9 +6,10 @@ use nix::{
     poll::{PollFd, PollFlags, PollTimeout, poll},
     sys::wait::{WaitPidFlag, waitpid},
 };
+use procfs::process::{Process, all_processes};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use std::{
-    fmt, fs, io,
+    fmt, io,
     os::fd::{AsFd, OwnedFd},
     str::FromStr,
     thread,
@@ -23,7 +24,7 @@ const STEP: Duration = Duration::from_millis(5);
 pub enum ProcessError {
     /// The list of processes can't be read.
     #[error("cannot read the list of processes in /proc")]
-    List(#[source] io::Error),
+    List(#[source] procfs::ProcError),
     /// A process can't be held on to.
     #[error("cannot open process {pid}")]
     Open {
@@ -70,25 +71,16 @@ pub(crate) struct Seen {
 impl Seen {
     /// Looks at a process; `None` if it has ended, also if nobody has collected it yet.
     pub fn of(pid: i32) -> Option<Self> {
-        parse(pid, &fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+        let stat = Process::new(pid).ok()?.stat().ok()?;
+        let id = ProcessId { pid, began: stat.starttime };
+        (!matches!(stat.state, 'Z' | 'X')).then_some(Seen { id, parent: stat.ppid })
     }
 
     /// Looks at every process.
     pub fn all() -> Result<Vec<Self>, ProcessError> {
-        let entries = fs::read_dir("/proc").map_err(ProcessError::List)?;
-        let pids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        Ok(pids.filter_map(Seen::of).collect())
+        let processes = all_processes().map_err(ProcessError::List)?;
+        Ok(processes.flatten().filter_map(|process| Seen::of(process.pid)).collect())
     }
-}
-
-/// Reads a line of `/proc/PID/stat` (proc(5)).
-fn parse(pid: i32, stat: &str) -> Option<Seen> {
-    // The second field is the program's name, which may contain anything, in parentheses.
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
-    let state = fields.next()?;
-    let parent = fields.next()?.parse().ok()?;
-    let began = fields.nth(17)?.parse().ok()?;
-    (!matches!(state, "Z" | "X")).then_some(Seen { id: ProcessId { pid, began }, parent })
 }
 
 impl ProcessId {
@@ -227,14 +219,6 @@ mod tests {
 
     fn id_of(child: &Child) -> ProcessId {
         Seen::of(child.id() as i32).unwrap().id
-    }
-
-    #[test]
-    fn a_name_full_of_parentheses_does_not_confuse() {
-        let line = "7 (a) b) (c) S 3 7 7 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 4242 1 2";
-        assert_eq!(parse(7, line), Some(Seen { id: ProcessId { pid: 7, began: 4242 }, parent: 3 }));
-        assert_eq!(parse(7, &line.replace(" S ", " Z ")), None);
-        assert_eq!(parse(7, "7 (a"), None);
     }
 
     #[test]

@@ -2,33 +2,40 @@
 
 use crate::{ApiError, ApiResponse, BoxError, Call};
 use bytes::Bytes;
-use docker_core::{
-    container::websocket::{BINARY, CLOSE, Frame, PONG, TEXT, accept_key, decode, encode},
-    version::ApiVersion,
-};
-use futures::{StreamExt, stream::BoxStream};
+use docker_core::version::ApiVersion;
+use futures::{SinkExt, StreamExt, stream::BoxStream};
 use http::{HeaderValue, StatusCode, header};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use std::io;
-use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, duplex, split},
-    sync::Mutex,
+use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
+use tokio_tungstenite::{
+    WebSocketStream,
+    tungstenite::{
+        Message,
+        handshake::derive_accept_key,
+        protocol::{
+            CloseFrame, Role, WebSocketConfig,
+            frame::{
+                Frame,
+                coding::{CloseCode, Data, OpCode},
+            },
+        },
+    },
 };
 use tracing::debug;
 
 /// The first version that sends binary messages instead of text.
 const BINARY_SINCE: ApiVersion = ApiVersion(1, 28);
-/// The size of the input buffers, in bytes.
+/// The size of the input buffer, in bytes.
 const BUFFER_BYTES: usize = 16 << 10;
-/// The status code of a normal closure.
-const NORMAL_CLOSURE: u16 = 1000;
+/// The largest message that a client may send, in bytes.
+const MESSAGE_BYTES_MAX: usize = 4 << 20;
 
 /// A valid request to upgrade to a WebSocket.
 pub struct Handshake {
     upgrade: OnUpgrade,
     accept: HeaderValue,
-    opcode: u8,
+    opcode: Data,
 }
 
 impl Handshake {
@@ -48,13 +55,17 @@ impl Handshake {
             value(header::UPGRADE).is_some_and(|protocol| protocol.eq_ignore_ascii_case("websocket"));
         let accept = value(header::SEC_WEBSOCKET_KEY)
             .filter(|_| is_websocket)
-            .and_then(|key| HeaderValue::try_from(accept_key(key.as_bytes())).ok());
+            .and_then(|key| HeaderValue::try_from(derive_accept_key(key.as_bytes())).ok());
         let (Some(accept), Some(upgrade)) = (accept, call.upgrade.take()) else {
             return Err(ApiError::bad_request(
                 "not a WebSocket handshake: send `Upgrade: websocket` and Sec-WebSocket-Key",
             ));
         };
-        Ok(Handshake { upgrade, accept, opcode: if call.version >= BINARY_SINCE { BINARY } else { TEXT } })
+        Ok(Handshake {
+            upgrade,
+            accept,
+            opcode: if call.version >= BINARY_SINCE { Data::Binary } else { Data::Text },
+        })
     }
 
     /// Sends each chunk of `output` as a message, and passes the client's data to `input`. The connection closes when
@@ -65,30 +76,45 @@ impl Handshake {
         input: impl FnOnce(DuplexStream) -> F,
     ) -> ApiResponse {
         let Handshake { upgrade, accept, opcode } = self;
-        let (data, received) = duplex(BUFFER_BYTES);
+        let (mut data, received) = duplex(BUFFER_BYTES);
         let input = input(received);
         tokio::spawn(async move {
             let connection = match upgrade.await {
                 Ok(connection) => connection,
                 Err(error) => return debug!(%error, "client did not complete the WebSocket upgrade"),
             };
-            let (reader, writer) = split(TokioIo::new(connection));
-            let writer = Mutex::new(writer);
+            let limit = Some(MESSAGE_BYTES_MAX);
+            let config = WebSocketConfig::default().max_message_size(limit).max_frame_size(limit);
+            let (mut writer, mut reader) =
+                WebSocketStream::from_raw_socket(TokioIo::new(connection), Role::Server, Some(config))
+                    .await
+                    .split();
             let transmit = async {
                 while let Some(chunk) = output.next().await.and_then(Result::ok) {
-                    if !chunk.is_empty() && send(&writer, opcode, &chunk).await.is_err() {
+                    // A raw frame, because Docker's text messages need not be UTF-8.
+                    let frame = Frame::message(chunk, OpCode::Data(opcode), true);
+                    if !frame.payload().is_empty() && writer.send(Message::Frame(frame)).await.is_err() {
                         break;
                     }
                 }
             };
-            // A cancelled write can leave a partial frame, but the connection is closed next.
+            let receive = async {
+                while let Some(Ok(message)) = reader.next().await {
+                    if (message.is_text() || message.is_binary())
+                        && data.write_all(&message.into_data()).await.is_err()
+                    {
+                        break;
+                    }
+                }
+            };
             tokio::select! {
                 () = transmit => {}
                 () = input => {}
-                () = receive(reader, &writer, data) => {}
+                () = receive => {}
             }
             // Fails only if the client is gone.
-            let _ = send(&writer, CLOSE, &NORMAL_CLOSURE.to_be_bytes()).await;
+            let close = CloseFrame { code: CloseCode::Normal, reason: "".into() };
+            let _ = writer.send(Message::Close(Some(close))).await;
         });
         let mut response = ApiResponse::empty(StatusCode::SWITCHING_PROTOCOLS)
             .with_header("upgrade", "websocket")
@@ -96,34 +122,4 @@ impl Handshake {
         response.0.headers_mut().insert(header::SEC_WEBSOCKET_ACCEPT, accept);
         response
     }
-}
-
-/// Handles the client's frames until it closes the connection or violates the protocol.
-async fn receive(
-    mut reader: impl AsyncRead + Unpin,
-    writer: &Mutex<impl AsyncWrite + Unpin>,
-    mut data: DuplexStream,
-) {
-    let mut received = Vec::new();
-    loop {
-        let is_open = match decode(&mut received) {
-            Ok(Some(Frame::Data(bytes))) => data.write_all(&bytes).await.is_ok(),
-            Ok(Some(Frame::Ping(bytes))) => send(writer, PONG, &bytes).await.is_ok(),
-            Ok(Some(Frame::Pong)) => true,
-            Ok(Some(Frame::Close)) | Err(_) => false,
-            Ok(None) => {
-                received.reserve(BUFFER_BYTES);
-                matches!(reader.read_buf(&mut received).await, Ok(1..))
-            }
-        };
-        if !is_open {
-            return;
-        }
-    }
-}
-
-async fn send(writer: &Mutex<impl AsyncWrite + Unpin>, opcode: u8, payload: &[u8]) -> io::Result<()> {
-    let mut writer = writer.lock().await;
-    writer.write_all(&encode(opcode, payload)).await?;
-    writer.flush().await
 }

@@ -14,6 +14,7 @@ pub use output::Output;
 use crate::{commands::Session, error::CliError, output::build_progress::diagnostics};
 use display::Display;
 use futures::{StreamExt, future::try_join_all, stream::select_all};
+use proto::blocking;
 use proto::wire::{BuildOptions, BuildResult};
 use provider::LocalProvider;
 use std::{collections::BTreeMap, fs::File, io, path::PathBuf, pin::pin, sync::Arc, time::Duration};
@@ -128,7 +129,7 @@ async fn run_into(
     progress: ProgressMode,
     archive: Option<Arc<File>>,
 ) -> Result<Vec<BuildResult>, CliError> {
-    let prepared = blocking(move || prepare::all(inputs)).await??;
+    let prepared = blocking(move || prepare::all(inputs)).await?;
     for warning in prepared.iter().flat_map(|build| &build.warnings) {
         session.printer.note(&format!("WARNING: {warning}"));
     }
@@ -172,7 +173,7 @@ async fn run_into(
 
 /// Reports the errors and warnings of a Dockerfile, without a daemon. Fails if there are any.
 pub async fn check(session: &Session, input: BuildInput) -> Result<(), CliError> {
-    let (file, content, report) = blocking(move || prepare::check(input)).await??;
+    let (file, content, report) = blocking(move || prepare::check(input)).await?;
     let mut findings: Vec<_> = report.errors.iter().map(|error| ("", error)).collect();
     findings.extend(report.warnings.iter().map(|warning| ("warning: ", warning)));
     if findings.is_empty() {
@@ -181,9 +182,4 @@ pub async fn check(session: &Session, input: BuildInput) -> Result<(), CliError>
     findings.sort_by_key(|(_, finding)| finding.position);
     session.printer.line(&diagnostics::render(&file, &content, &findings))?;
     Err(BuildError::Check { file, errors: report.errors.len(), warnings: report.warnings.len() }.into())
-}
-
-/// Runs `work` on another thread, so that signals are handled while it reads standard input.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, CliError> {
-    task::spawn_blocking(work).await.map_err(|error| CliError::Program(io::Error::other(error)))
 }

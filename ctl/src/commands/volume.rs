@@ -95,21 +95,14 @@ async fn create(session: &Session, args: CreateArgs) -> Result<(), CliError> {
         driver: args.driver,
     };
     if request.name.is_empty() {
-        request.name =
-            random_name().map_err(|error| CliError::Program(io::Error::other(error.to_string())))?;
+        request.name = docker_core::names::random_id()
+            .map_err(|error| CliError::Program(io::Error::other(error.to_string())))?;
         request.labels.insert(ANONYMOUS_LABEL.to_owned(), String::new());
     }
     let request = problems.finish(request)?;
     let mut node = session.client().await?.node();
     let made = node.create_volume(request).await.map_err(CliError::node)?.into_inner();
     Ok(session.printer.line(&made.name)?)
-}
-
-/// Generates the name of an anonymous volume: 64 hexadecimal digits.
-fn random_name() -> Result<String, getrandom::Error> {
-    let mut bytes = [0u8; 32];
-    getrandom::fill(&mut bytes)?;
-    Ok(bytes.map(|byte| format!("{byte:02x}")).concat())
 }
 
 async fn rm(session: &Session, args: RmArgs) -> Result<(), CliError> {

@@ -41,11 +41,22 @@ async fn every_file_of_a_project_is_decoded() {
     let directory = project(&[
         ("compose.yaml", &compose),
         (".env", &utf16("TAG=7\r\n")),
-        ("a.env", b"CITY=K\xf6ln\r\n"),
+        ("a.env", "CITY=Köln\r\n".as_bytes()),
         ("b.env", b"\xef\xbb\xbfRAW=yes1\r\n"),
     ]);
-    assert_prints(directory.path(), &[], &["app:7", "Köln", " RAW: yes1\n", "a.env:1:1: invalid UTF-8"])
-        .await;
+    assert_prints(directory.path(), &[], &["app:7", "Köln", " RAW: yes1\n"]).await;
+}
+
+#[tokio::test]
+async fn another_encoding_is_an_error_that_names_the_file_and_line() {
+    let compose = b"services: {app: {image: app, env_file: a.env}}\n";
+    for name in ["compose.yaml", ".env", "a.env"] {
+        let directory = project(&[("compose.yaml", compose), ("a.env", b""), (name, b"\n# K\xf6ln\n")]);
+        let (code, output) = config(directory.path(), &[]).await;
+        let is_named =
+            output.contains(name) && output.contains("line 2 is not valid UTF-8: save the file as UTF-8");
+        assert!(code == Some(2) && is_named, "{name}: {output}");
+    }
 }
 
 #[tokio::test]

@@ -9,7 +9,6 @@ use crate::{
     http::{Request, response::Response},
     params::Params,
 };
-use docker_core::container::websocket::accept_key;
 use futures::{
     SinkExt, StreamExt,
     stream::{SplitSink, SplitStream},
@@ -27,6 +26,7 @@ use tokio_tungstenite::{
     WebSocketStream,
     tungstenite::{
         Message,
+        handshake::derive_accept_key,
         protocol::{Role, WebSocketConfig},
     },
 };
@@ -52,8 +52,9 @@ pub fn upgrade(
     tracker: &TaskTracker,
 ) -> Result<Response, Status> {
     let key = request.headers().get("sec-websocket-key");
-    let accept =
-        accept_key(key.ok_or_else(|| Status::invalid_argument("expected a WebSocket handshake"))?.as_bytes());
+    let accept = derive_accept_key(
+        key.ok_or_else(|| Status::invalid_argument("expected a WebSocket handshake"))?.as_bytes(),
+    );
     let exec = ExecRequest {
         args: SHELL.map(String::from).into(),
         env: vec!["TERM=xterm-256color".into()],

@@ -186,7 +186,7 @@ fn issuer_name(leaf: &X509Certificate<'_>) -> String {
 /// Formats a serial number without DER's sign byte, as OpenSSL does.
 fn serial(raw: &[u8]) -> String {
     let bytes = raw.strip_prefix(&[0_u8]).filter(|rest| !rest.is_empty()).unwrap_or(raw);
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
+    hex::encode(bytes)
 }
 
 fn timestamp(time: ASN1Time) -> Timestamp {

@@ -18,7 +18,7 @@ use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient, Problem};
 use manager_core::certificates::{FailureCause, FailureKind};
 use proto::{error_chain::Chain, http_proxy::ProxyConfig, model::AcmeSpec};
 use reqwest::{Client, ClientBuilder, Proxy, redirect::Policy};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::ClientConfig;
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, SystemTime},
@@ -132,9 +132,7 @@ impl HttpClient for Transport {
 /// Configures a client that uses the daemon's proxy, follows no redirects, and trusts `ca_pem` in addition to the
 /// system's roots, which it reads from the disk.
 pub fn client_builder(ca_pem: Option<&str>) -> Result<ClientBuilder, ChainError> {
-    // A node without system roots can still use a private CA.
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    let mut roots = proto::tls::system_roots();
     if let Some(pem) = ca_pem {
         add_roots(&mut roots, pem)?;
     }

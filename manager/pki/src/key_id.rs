@@ -26,14 +26,14 @@ pub(crate) fn issuer_key_id_of(der: &CertificateDer<'_>) -> String {
 
 fn subject(extension: &ParsedExtension<'_>) -> Option<String> {
     match extension {
-        ParsedExtension::SubjectKeyIdentifier(id) => Some(hex(id.0)),
+        ParsedExtension::SubjectKeyIdentifier(id) => Some(hex::encode(id.0)),
         _ => None,
     }
 }
 
 fn issuer(extension: &ParsedExtension<'_>) -> Option<String> {
     match extension {
-        ParsedExtension::AuthorityKeyIdentifier(of) => of.key_identifier.as_ref().map(|id| hex(id.0)),
+        ParsedExtension::AuthorityKeyIdentifier(of) => of.key_identifier.as_ref().map(|id| hex::encode(id.0)),
         _ => None,
     }
 }
@@ -45,8 +45,4 @@ fn first(pem: &str, read: impl Fn(&ParsedExtension<'_>) -> Option<String>) -> St
 fn find(der: &CertificateDer<'_>, read: impl Fn(&ParsedExtension<'_>) -> Option<String>) -> String {
     let Ok((_, cert)) = X509Certificate::from_der(der) else { return String::new() };
     cert.extensions().iter().find_map(|extension| read(extension.parsed_extension())).unwrap_or_default()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

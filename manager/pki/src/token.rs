@@ -114,7 +114,7 @@ impl JoinToken {
 }
 
 fn digest(root_pem: &str) -> String {
-    Sha256::digest(root_pem.trim().as_bytes()).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(root_pem.trim().as_bytes()))
 }
 
 impl FromStr for JoinToken {

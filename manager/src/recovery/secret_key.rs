@@ -54,7 +54,7 @@ impl<P: Purpose> SecretKey<P> {
 
     /// Tells the key from others without telling anything of it.
     pub fn name(&self) -> String {
-        self.derived("name")[..4].iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(&self.derived("name")[..4])
     }
 
     fn derived(&self, what: &str) -> [u8; 32] {

@@ -43,7 +43,7 @@ impl VolumeBackups {
 /// Derives the password of a set's repositories. Users repeat this with `openssl`, so it never changes.
 pub(super) fn password(key: &BackupKey, set: SetId) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, key.to_string().as_bytes());
-    hmac::sign(&key, set.to_string().as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(hmac::sign(&key, set.to_string().as_bytes()))
 }
 
 /// Returns `on node NAME` or `in the bucket`.

@@ -36,7 +36,7 @@ pub(super) fn resolve<'a>(
         .filter(|other| {
             stack_of(&other.labels) == stack && other.name != spec.name && defines_middlewares(other)
         })
-        .map(|other| Labels::of(other))
+        .map(Labels::of)
         .filter(|other| other.enabled == Some(true))
         .flat_map(|other| other.middlewares);
     for (name, options) in definitions.filter(|(name, _)| missing.contains(name)) {

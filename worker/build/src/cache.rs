@@ -6,12 +6,12 @@
 //! ID/record.json   written only after the rest is synced; a directory without it is deleted at startup
 //! ```
 
-use crate::{BuildError, error::blocking};
+use crate::BuildError;
 use build_core::{
     cache::{self, FORMAT, Key, Record, RecordKind},
     tree::FileDigest,
 };
-use proto::wire;
+use proto::{blocking, wire};
 use std::{
     collections::BTreeMap,
     fs::{self, File},

@@ -2,7 +2,6 @@
 
 use crate::{
     BuildError,
-    error::blocking,
     files::{self, LayeredTree},
     new_image::NewImage,
 };
@@ -11,7 +10,10 @@ use build_core::{
     planner::apply_changes,
     tree::Entry,
 };
-use proto::wire::{CommitContainerRequest, FileChange, file_change};
+use proto::{
+    blocking,
+    wire::{CommitContainerRequest, FileChange, file_change},
+};
 use serde_json::{Map, Value};
 use std::{io::Write, sync::Arc};
 use tokio_util::sync::CancellationToken;

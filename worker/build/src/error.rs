@@ -80,14 +80,3 @@ impl From<BuildError> for Status {
         Status::new(code, compact_chain(&error))
     }
 }
-
-/// Runs work on a thread that may block.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, BuildError> + Send + 'static,
-) -> Result<T, BuildError> {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(result) => result,
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        Err(_) => Err(BuildError::Canceled),
-    }
-}

@@ -3,7 +3,6 @@
 use crate::{
     BuildError, Built,
     cache::Lease,
-    error::blocking,
     files,
     solve::{Solved, Solver},
 };
@@ -13,6 +12,7 @@ use build_core::{
     plan::{Source, Step},
 };
 use futures::future::join_all;
+use proto::blocking;
 use serde_json::{Map, json};
 use std::{
     fs, io,

@@ -2,11 +2,10 @@
 
 use crate::{
     BuildError, Client,
-    error::blocking,
     files::{self, LayeredTree},
     solve::{Snapshot, Solver},
 };
-use proto::wire::build_response;
+use proto::{blocking, wire::build_response};
 use std::io::{self, BufWriter, Write};
 use tokio::runtime::Handle;
 

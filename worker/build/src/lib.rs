@@ -24,9 +24,8 @@ pub use error::BuildError;
 
 use build_core::{cache::Record, plan::ImageRequest};
 use cache::Cache;
-use error::blocking;
 use futures::future::BoxFuture;
-use proto::wire;
+use proto::{blocking, wire};
 use std::{error::Error, path::Path, sync::Arc};
 use tokio::sync::RwLock;
 use tracing::warn;
@@ -168,7 +167,7 @@ impl Builder {
         matches: impl Fn(&Record) -> bool + Send + 'static,
     ) -> Vec<wire::BuildCacheRecord> {
         let cache = self.cache.clone();
-        blocking(move || Ok(cache.evict(bytes, matches))).await.unwrap_or_default()
+        blocking(move || cache.evict(bytes, matches)).await
     }
 }
 

@@ -1,11 +1,11 @@
 //! Stores an image that adds one layer to a base image, or that has only this layer.
 
-use crate::{BuildError, error::blocking, export::write_layout, files::Packed};
+use crate::{BuildError, export::write_layout, files::Packed};
 use build_core::{
     cache::Blob,
     image::{self, Addition},
 };
-use proto::error_chain::compact_chain;
+use proto::{blocking, error_chain::compact_chain};
 use serde_json::{Map, Value};
 use std::{fs, io, path::Path};
 use worker_images::{Digest, ImageId, ImageStore, LoadError};

@@ -2,7 +2,6 @@
 
 use crate::{
     BuildError,
-    error::blocking,
     files::{self, LayeredTree},
     solve::{Build, Snapshot},
 };
@@ -13,7 +12,7 @@ use build_core::{
     planner::{self, Planned},
 };
 use futures::future::join_all;
-use proto::wire::named_build_context::Remote;
+use proto::{blocking, wire::named_build_context::Remote};
 use serde_json::{Map, Value};
 use std::{collections::BTreeMap, sync::PoisonError};
 use worker::BuildNetwork;

@@ -4,7 +4,6 @@ use crate::{
     BuildError, Client, Progress,
     cache::{Cache, Lease, now},
     client::{Replies, unexpected_reply},
-    error::blocking,
 };
 use build_core::{
     cache::{Key, RecordKind},
@@ -12,7 +11,10 @@ use build_core::{
     select::Selection,
     tree::{FileDigest, Kind},
 };
-use proto::wire::{self, build_event, build_query, build_reply};
+use proto::{
+    blocking,
+    wire::{self, build_event, build_query, build_reply},
+};
 use sha2::{Digest, Sha256};
 use std::{
     collections::BTreeSet,

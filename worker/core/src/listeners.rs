@@ -1,21 +1,10 @@
 //! Which sockets wait for peers, and which have one, from the tables in `/proc/net`.
 
 use proto::model::{PortProtocol, PublishedPort, ServiceSpec};
-use std::{
-    collections::BTreeSet,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
-    time::Duration,
-};
+use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
-/// `TCP_LISTEN` of the kernel's `tcp_states.h`.
-const LISTEN: &str = "0A";
-/// `TCP_ESTABLISHED`, `TCP_SYN_RECV`, `TCP_FIN_WAIT1`, `TCP_CLOSE_WAIT`, `TCP_LAST_ACK` and `TCP_CLOSING`:
-/// something may have to be sent yet.
-const OPEN: [&str; 6] = ["01", "03", "04", "08", "09", "0B"];
 /// `SCTP_SS_LISTENING`, which is `TCP_LISTEN`.
 const SCTP_LISTENING: &str = "10";
-/// `TCP_CLOSE`: what an unconnected UDP socket is.
-const UNCONNECTED: &str = "07";
 
 /// How long a container that runs may take until it listens on a port that its service publishes. Who speaks to it
 /// before is refused and would notice.
@@ -74,29 +63,44 @@ pub struct Listener {
     pub inode: u64,
 }
 
-/// Reads the text of `/proc/net/tcp` or `/proc/net/tcp6`.
-pub fn tcp_listeners(table: &str) -> Vec<Listener> {
-    in_state(table, LISTEN)
+/// A TCP or UDP socket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Socket {
+    /// Its own address.
+    pub local: SocketAddr,
+    /// The address of its peer, if it has one.
+    pub peer: SocketAddr,
+    /// Its state.
+    pub state: SocketState,
+    /// Its inode, which is 0 if no process has it open.
+    pub inode: u64,
 }
 
-/// Reads the text of `/proc/net/udp` or `/proc/net/udp6`.
-pub fn udp_listeners(table: &str) -> Vec<Listener> {
-    in_state(table, UNCONNECTED)
+/// The state of a socket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SocketState {
+    /// It waits for peers.
+    Listening,
+    /// It has a peer, and may still have to send to it.
+    Open,
+    /// It is still connecting, or has sent everything.
+    Other,
 }
 
-/// Counts the connections that others made to a port that is listened on and that are not over yet, in the
-/// text of `/proc/net/tcp` and of `/proc/net/tcp6`. Those of the machine with itself do not count.
-pub fn open_connections(tables: &[String]) -> usize {
-    let listening: BTreeSet<u16> = tables
-        .iter()
-        .flat_map(|table| tcp_listeners(table))
-        .map(|listener| listener.address.port())
-        .collect();
-    let is_open = |row: &Row<'_>| {
-        let from_others = !row.peer.ip().to_canonical().is_loopback();
-        OPEN.contains(&row.state) && from_others && listening.contains(&row.local.port())
+/// Selects the sockets that wait for peers.
+pub fn listening(sockets: &[Socket]) -> Vec<Listener> {
+    let sockets = sockets.iter().filter(|socket| socket.state == SocketState::Listening);
+    sockets.map(|socket| Listener { address: socket.local, inode: socket.inode }).collect()
+}
+
+/// Counts the open TCP connections to a listening port, except those from loopback.
+pub fn open_connections(sockets: &[Socket]) -> usize {
+    let ports: BTreeSet<u16> = listening(sockets).iter().map(|listener| listener.address.port()).collect();
+    let is_open = |socket: &&Socket| {
+        let is_remote = !socket.peer.ip().to_canonical().is_loopback();
+        socket.state == SocketState::Open && is_remote && ports.contains(&socket.local.port())
     };
-    tables.iter().flat_map(|table| rows(table)).filter(is_open).count()
+    sockets.iter().filter(is_open).count()
 }
 
 /// Reads the text of `/proc/net/sctp/eps`: `ENDPT SOCK STY SST HBKT LPORT UID INODE LADDRS...`, all in decimal.
@@ -117,86 +121,25 @@ fn sctp_row(line: &str) -> Vec<Listener> {
     addresses.map(|ip| Listener { address: SocketAddr::new(ip, port), inode }).collect()
 }
 
-fn in_state(table: &str, wanted: &str) -> Vec<Listener> {
-    let listener = |row: Row<'_>| Listener { address: row.local, inode: row.inode };
-    rows(table).filter(|row| row.state == wanted).map(listener).collect()
-}
-
-/// What a line says of a socket.
-struct Row<'a> {
-    local: SocketAddr,
-    peer: SocketAddr,
-    state: &'a str,
-    inode: u64,
-}
-
-fn rows(table: &str) -> impl Iterator<Item = Row<'_>> {
-    // The first line names the columns.
-    table.lines().skip(1).filter_map(row)
-}
-
-/// `N: LOCAL REMOTE STATE QUEUES TIMER RETRANSMITS UID TIMEOUT INODE ...`
-fn row(line: &str) -> Option<Row<'_>> {
-    let mut columns = line.split_whitespace().skip(1);
-    let (local, peer) = (address(columns.next()?)?, address(columns.next()?)?);
-    let state = columns.next()?;
-    let inode = columns.nth(5)?.parse().ok()?;
-    Some(Row { local, peer, state, inode })
-}
-
-/// `ADDRESS:PORT` in hexadecimal; the address in words of 32 bits, each in the processor's byte order.
-fn address(text: &str) -> Option<SocketAddr> {
-    let (address, port) = text.split_once(':')?;
-    let port = u16::from_str_radix(port, 16).ok()?;
-    let word = |place: usize| {
-        let digits = address.get(8 * place..8 * place + 8)?;
-        u32::from_str_radix(digits, 16).ok().map(u32::to_ne_bytes)
-    };
-    let address: IpAddr = match address.len() {
-        8 => Ipv4Addr::from(word(0)?).into(),
-        32 => {
-            let words = [word(0)?, word(1)?, word(2)?, word(3)?];
-            let bytes: [u8; 16] = words.concat().try_into().ok()?;
-            Ipv6Addr::from(bytes).into()
-        }
-        _ => return None,
-    };
-    Some(SocketAddr::new(address, port))
-}
-
-#[cfg(all(test, target_endian = "little"))]
+#[cfg(test)]
 mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const TCP: &str = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
-   0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 12345 1 0000000000000000 100 0 0 10 0
-   1: 0202000A:D431 0302000A:0016 01 00000000:00000000 02:000A7214 00000000     0        0 999 2 0000000000000000 20 4 30 10 -1
-";
-    const UDP6: &str = "  sl  local_address remote_address st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode ref pointer drops
-  10: B80D0120000000000000000001000000:0035 00000000000000000000000000000000:0000 07 00000000:00000000 00:00000000 00000000     0        0 77 2 0000000000000000 0
-";
-
     #[test]
-    fn only_waiting_sockets_are_listed() {
-        let address = "127.0.0.1:8080".parse().unwrap();
-        assert_eq!(tcp_listeners(TCP), [Listener { address, inode: 12345 }]);
-        let address = "[2001:db8::1]:53".parse().unwrap();
-        assert_eq!(udp_listeners(UDP6), [Listener { address, inode: 77 }]);
-    }
-
-    #[test]
-    fn connections_of_others_to_a_port_that_is_listened_on_are_counted_until_they_are_over() {
-        const HEAD: &str = "header\n 0: 00000000:0050 00000000:0000 0A 0:0 00:0 0 0 0 1 1 0";
-        let with = |local: &str, peer: &str, state: &str| {
-            open_connections(&[format!("{HEAD}\n 1: {local} {peer} {state} 0:0 00:0 0 0 0 2 1 0")])
+    fn open_connections_from_others_to_a_listening_port_are_counted() {
+        let socket = |local: &str, peer: &str, state| Socket {
+            local: local.parse().unwrap(),
+            peer: peer.parse().unwrap(),
+            state,
+            inode: 1,
         };
-        let (here, other) = ("0202000A:0050", "0302000A:D431");
-        assert_eq!(with(here, other, "01"), 1);
-        assert_eq!(with(here, other, "08"), 1, "the client is done and waits for the answer");
-        assert_eq!(with(here, other, "06"), 0, "TIME_WAIT");
-        assert_eq!(with("0202000A:0051", other, "01"), 0, "one that goes out");
-        assert_eq!(with("0100007F:0050", "0100007F:D431", "01"), 0, "a program that asks itself");
+        let listener = socket("0.0.0.0:80", "0.0.0.0:0", SocketState::Listening);
+        let with = |local, peer, state| open_connections(&[listener, socket(local, peer, state)]);
+        assert_eq!(with("10.0.2.2:80", "10.0.2.3:5000", SocketState::Open), 1);
+        assert_eq!(with("10.0.2.2:80", "10.0.2.3:5000", SocketState::Other), 0);
+        assert_eq!(with("10.0.2.2:81", "10.0.2.3:5000", SocketState::Open), 0, "outgoing");
+        assert_eq!(with("127.0.0.1:80", "127.0.0.1:5000", SocketState::Open), 0, "loopback");
     }
 
     #[test]
@@ -212,10 +155,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_text_is_survived(text: String) {
-            open_connections(&[format!("header\n{text}")]);
             sctp_listeners(&format!("header\n{text}"));
-            tcp_listeners(&format!("header\n{text}"));
-            address(&text);
         }
     }
 }

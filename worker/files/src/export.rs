@@ -1,7 +1,7 @@
-//! Writes a directory as a PAX archive with all of its metadata, for backups.
+//! The tar writer, for backups and for copies out of containers.
 
 use crate::{
-    FilesError, Root,
+    FilesError, Owners, Root,
     pack::{Whole, visit_content},
     root::{by_descriptor, readable},
 };
@@ -19,19 +19,23 @@ use std::{
     path::Path,
 };
 use tar::{EntryType, Header};
+use worker_core::user_map::UserMap;
 
 const BLOCK: usize = 512;
 /// The two blocks of zeros that end a tar archive.
 pub const END_OF_ARCHIVE: [u8; 2 * BLOCK] = [0; 2 * BLOCK];
-/// The memory for the names of files with hard links, and the overhead of each name, in bytes.
+/// The memory for the names of files with hard links, and the overhead of each name, in bytes. Beyond it, a copy has
+/// the content once for each name, and a backup fails.
 const LINK_BYTES_MAX: usize = 256 << 20;
 const LINK_OVERHEAD: usize = 64;
+/// The ID that the kernel shows for an unmapped user or group.
+const NOBODY: u32 = 65_534;
 
 impl Root {
     /// Writes all entries except sockets, and returns the number of sockets. The caller appends [`END_OF_ARCHIVE`] on
     /// success, so that a failed export is recognized as truncated.
     pub fn export(&self, to: impl Write) -> Result<u64, FilesError> {
-        let mut exporter = Exporter { to, links: HashMap::new(), link_bytes: 0, sockets: 0 };
+        let mut exporter = Exporter::new(to, Purpose::Backup);
         let failed = |path: &Path, source: io::Error| FilesError::Read { path: path.to_owned(), source };
         let top = Path::new(".");
         let root = self.find(top, OFlag::O_DIRECTORY).map_err(|errno| failed(top, errno.into()))?;
@@ -43,24 +47,42 @@ impl Root {
     }
 }
 
-struct Exporter<W> {
-    to: W,
+/// Selects the metadata that an archive keeps.
+#[derive(Clone, Copy)]
+pub(crate) enum Purpose<'a> {
+    /// Everything but sockets, with extended attributes and exact times.
+    Backup,
+    /// Files, directories and links, with their owners as the container sees them.
+    Copy(Owners, Option<&'a UserMap>),
+}
+
+pub(crate) struct Exporter<'a, W> {
+    pub to: W,
+    purpose: Purpose<'a>,
     /// The first name of each file with hard links, by device, inode and ctime: a running container may reuse an inode.
     links: HashMap<(u64, u64, i64, i64), Vec<u8>>,
     link_bytes: usize,
     sockets: u64,
 }
 
-impl<W: Write> Exporter<W> {
-    /// Writes one entry, and returns its file type.
-    fn add(&mut self, file: &OwnedFd, name: &[u8]) -> io::Result<SFlag> {
+impl<'a, W: Write> Exporter<'a, W> {
+    pub fn new(to: W, purpose: Purpose<'a>) -> Self {
+        Self { to, purpose, links: HashMap::new(), link_bytes: 0, sockets: 0 }
+    }
+
+    /// Writes one entry, unless its type is omitted, and returns the type.
+    pub fn add(&mut self, file: &OwnedFd, name: &[u8]) -> io::Result<SFlag> {
         let stat = fstat(file)?;
         let kind = SFlag::from_bits_truncate(stat.st_mode) & SFlag::S_IFMT;
-        if kind == SFlag::S_IFSOCK {
-            self.sockets += 1;
+        let is_backup = matches!(self.purpose, Purpose::Backup);
+        if kind == SFlag::S_IFSOCK
+            || !(is_backup || [SFlag::S_IFREG, SFlag::S_IFDIR, SFlag::S_IFLNK].contains(&kind))
+        {
+            self.sockets += u64::from(kind == SFlag::S_IFSOCK);
             return Ok(kind);
         }
-        let first_name = if kind == SFlag::S_IFDIR { None } else { self.first_name(&stat, name)? };
+        let may_be_linked = if is_backup { kind != SFlag::S_IFDIR } else { kind == SFlag::S_IFREG };
+        let first_name = if may_be_linked { self.first_name(&stat, name)? } else { None };
         let (entry_type, target) = match (first_name, kind) {
             (Some(first), _) => (EntryType::Link, first),
             (None, SFlag::S_IFLNK) => (EntryType::Symlink, readlinkat(file, "")?.into_vec()),
@@ -70,12 +92,26 @@ impl<W: Write> Exporter<W> {
             (None, SFlag::S_IFBLK) => (EntryType::Block, Vec::new()),
             (None, _) => (EntryType::Regular, Vec::new()),
         };
-        let mut header = header(&stat)?;
-        let mut records = record(b"mtime", pax_time(stat.st_mtime, stat.st_mtime_nsec).as_bytes());
-        records.extend(set_name(&mut header.as_old_mut().name, b"path", name));
-        records.extend(set_name(&mut header.as_old_mut().linkname, b"linkpath", &target));
-        records.extend(xattr_records(file)?);
-        self.append(header.clone(), EntryType::XHeader, records.len() as u64, records.as_slice())?;
+        let mut header = header(&stat, self.purpose)?;
+        // Docker's directories end with a slash.
+        let needs_slash = !is_backup && kind == SFlag::S_IFDIR && !name.ends_with(b"/");
+        let name = [name, if needs_slash { b"/" } else { b"" }].concat();
+        let long_name = set_name(&mut header.as_old_mut().name, &name);
+        let long_target = set_name(&mut header.as_old_mut().linkname, &target);
+        if is_backup {
+            let mut records = record(b"mtime", pax_time(stat.st_mtime, stat.st_mtime_nsec).as_bytes());
+            records.extend(long_name.into_iter().flat_map(|name| record(b"path", name)));
+            records.extend(long_target.into_iter().flat_map(|target| record(b"linkpath", target)));
+            records.extend(xattr_records(file)?);
+            self.append(header.clone(), EntryType::XHeader, records.len() as u64, records.as_slice())?;
+        } else {
+            // The CLI reads a copy with the tar crate, which drops PAX records that contain a newline.
+            for (kind, value) in [(EntryType::GNULongName, long_name), (EntryType::GNULongLink, long_target)]
+            {
+                let Some(value) = value.map(|value| [value, b"\0"].concat()) else { continue };
+                self.append(header.clone(), kind, value.len() as u64, value.as_slice())?;
+            }
+        }
         if entry_type == EntryType::Regular {
             let size = stat.st_size.unsigned_abs();
             self.append(header, entry_type, size, Whole { content: readable(file)?, left: size })?;
@@ -91,12 +127,13 @@ impl<W: Write> Exporter<W> {
         let first = self.links.get(&key).cloned();
         if first.is_none() && stat.st_nlink > 1 {
             self.link_bytes += name.len() + LINK_OVERHEAD;
-            if self.link_bytes > LINK_BYTES_MAX {
+            if self.link_bytes <= LINK_BYTES_MAX {
+                self.links.insert(key, name.to_vec());
+            } else if matches!(self.purpose, Purpose::Backup) {
                 return Err(io::Error::other(
                     "too many files have hard links: run tar in a container instead",
                 ));
             }
-            self.links.insert(key, name.to_vec());
         }
         Ok(first)
     }
@@ -118,22 +155,30 @@ impl<W: Write> Exporter<W> {
     }
 }
 
-fn header(stat: &FileStat) -> io::Result<Header> {
+fn header(stat: &FileStat, purpose: Purpose<'_>) -> io::Result<Header> {
+    let (user, group) = match purpose {
+        Purpose::Backup | Purpose::Copy(Owners::Kept, None) => (stat.st_uid, stat.st_gid),
+        Purpose::Copy(Owners::Kept, Some(map)) => (
+            map.users.inside(stat.st_uid).unwrap_or(NOBODY),
+            map.groups.inside(stat.st_gid).unwrap_or(NOBODY),
+        ),
+        Purpose::Copy(Owners::Target, _) => (0, 0),
+    };
     let mut header = Header::new_ustar();
     header.set_mode(stat.st_mode & 0o7777);
-    header.set_uid(stat.st_uid.into());
-    header.set_gid(stat.st_gid.into());
+    header.set_uid(user.into());
+    header.set_gid(group.into());
     header.set_mtime(u64::try_from(stat.st_mtime).unwrap_or(0));
     header.set_device_major(major(stat.st_rdev) as u32)?;
     header.set_device_minor(minor(stat.st_rdev) as u32)?;
     Ok(header)
 }
 
-/// Fills a name field of a header. Returns a PAX record if the value does not fit, and otherwise nothing.
-fn set_name(field: &mut [u8; 100], key: &[u8], value: &[u8]) -> Vec<u8> {
+/// Fills a name field of a header. Returns the value if it does not fit.
+fn set_name<'a>(field: &mut [u8; 100], value: &'a [u8]) -> Option<&'a [u8]> {
     let length = value.len().min(field.len());
     field[..length].copy_from_slice(&value[..length]);
-    if length < value.len() { record(key, value) } else { Vec::new() }
+    (length < value.len()).then_some(value)
 }
 
 fn xattr_records(file: &OwnedFd) -> io::Result<Vec<u8>> {

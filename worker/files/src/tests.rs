@@ -233,3 +233,22 @@ fn hard_links_stay_links() {
         assert_eq!(fs::metadata(path(name).join("two")).unwrap().nlink(), 2, "{name}");
     }
 }
+
+#[test]
+fn linked_symlinks_and_long_names_with_newlines_are_copied() {
+    let (outside, root) = world();
+    let (from, name) = (outside.path().join("in/from"), format!("a\n{}", "b".repeat(200)));
+    fs::create_dir(&from).unwrap();
+    symlink(&name, from.join("link")).unwrap();
+    fs::hard_link(from.join("link"), from.join(&name)).unwrap();
+    let archive = packed(&root, "from", "to").unwrap();
+    let mut archive = tar::Archive::new(archive.as_slice());
+    let mut links = Vec::new();
+    for entry in archive.entries().unwrap().skip(1).map(Result::unwrap) {
+        assert_eq!(entry.header().entry_type(), EntryType::Symlink);
+        assert_eq!(entry.link_name().unwrap().unwrap(), Path::new(&name));
+        links.push(entry.path().unwrap().into_owned());
+    }
+    links.sort();
+    assert_eq!(links, [Path::new("to").join(&name), "to/link".into()]);
+}

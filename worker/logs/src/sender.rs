@@ -10,6 +10,7 @@ use crate::{
 };
 use proto::{
     backoff::Backoff,
+    blocking,
     error_chain::full_chain,
     model::{
         Problems, TaskId,
@@ -27,7 +28,7 @@ use std::{
     },
     time::Duration,
 };
-use tokio::{sync::Notify, task::spawn_blocking, time::sleep};
+use tokio::{sync::Notify, time::sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use worker_runtime::{
@@ -251,11 +252,6 @@ fn open(folder: &Path, dir: &ContainerDir) -> Result<Option<(Sink, LogReader, Sp
 
 fn write_place(path: &Path, place: Checkpoint) -> Result<(), SenderError> {
     replace(path, &serde_json::to_vec(&place).expect("all its keys are strings"))
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    // Never aborted: it can only have panicked.
-    spawn_blocking(work).await.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))
 }
 
 #[cfg(test)]

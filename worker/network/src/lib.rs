@@ -77,6 +77,7 @@ mod rewire;
 mod routes;
 mod sandbox;
 mod sock_diag;
+pub mod socket_tables;
 mod spare;
 mod survey;
 mod sysctl;

@@ -1,5 +1,6 @@
 //! A process, told apart from a later one with the same number.
 
+use procfs::process::Process;
 use std::{fmt, fs, io, os::unix::fs::MetadataExt, path::Path, str::FromStr};
 
 /// A process by number and the moment it began.
@@ -28,17 +29,8 @@ impl ProcessId {
 }
 
 fn began(pid: i32) -> io::Result<u64> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The second field is the program's name, which may contain anything, in parentheses.
-    let after_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
-    let mut fields = after_name.split_whitespace();
-    match (fields.next(), fields.nth(18).and_then(|field| field.parse().ok())) {
-        (Some("Z" | "X"), _) => Err(io::ErrorKind::NotFound.into()),
-        (_, Some(began)) => Ok(began),
-        (_, None) => {
-            Err(io::Error::new(io::ErrorKind::InvalidData, format!("/proc/{pid}/stat has no start time")))
-        }
-    }
+    let stat = Process::new(pid).and_then(|process| process.stat()).map_err(io::Error::other)?;
+    if matches!(stat.state, 'Z' | 'X') { Err(io::ErrorKind::NotFound.into()) } else { Ok(stat.starttime) }
 }
 
 impl fmt::Display for ProcessId {

@@ -1,8 +1,9 @@
-//! The processes of a container, and what the node's processors have done, as `/proc` tells it.
+//! The processes of a container, and the node's CPU counters, from `/proc`.
 
-use nix::unistd::{Pid, SysconfVar, Uid, User, sysconf};
+use nix::unistd::{Pid, Uid, User};
+use procfs::{CurrentSI, KernelStats, process::Process};
 use proto::model::Timestamp;
-use std::{fs, os::unix::fs::MetadataExt, time::Duration};
+use std::{fs, time::Duration};
 
 /// A process of a container, as the host sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,98 +31,54 @@ pub struct Processors {
     pub count: u32,
     /// Time of all of them together, idle or not.
     pub time: Duration,
+    /// The part of `time` that was idle or waited for I/O.
+    pub idle: Duration,
     /// When the node started, in seconds since 1970.
     started_at: i64,
 }
 
-/// What processors have done by now.
+/// Reads the counters of the node's processors.
 pub fn processors() -> Processors {
-    parse_processors(&fs::read_to_string("/proc/stat").unwrap_or_default(), ticks_per_second())
+    let Ok(KernelStats { total, cpu_time, btime, .. }) = KernelStats::current() else {
+        return Processors::default();
+    };
+    // Guest time is included in user time.
+    let others = [total.iowait, total.irq, total.softirq, total.steal].into_iter().flatten().sum::<u64>();
+    let ticks = total.user + total.nice + total.system + total.idle + others;
+    Processors {
+        count: u32::try_from(cpu_time.len()).unwrap_or(u32::MAX),
+        time: duration(ticks),
+        idle: duration(total.idle + total.iowait.unwrap_or(0)),
+        started_at: btime.cast_signed(),
+    }
 }
 
 /// Describes a process; `None` if it has ended.
 pub(crate) fn describe(pid: Pid, processors: Processors) -> Option<ContainerProcess> {
-    let folder = format!("/proc/{pid}");
-    let stat = fs::read_to_string(format!("{folder}/stat")).ok()?;
-    let uid = fs::metadata(&folder).ok()?.uid();
+    let process = Process::new(pid.as_raw()).ok()?;
+    let (stat, uid) = (process.stat().ok()?, process.uid().ok()?);
     let named = User::from_uid(Uid::from_raw(uid)).ok().flatten();
-    let arguments = fs::read(format!("{folder}/cmdline")).unwrap_or_default();
+    // `Process::cmdline` rejects arguments that are not UTF-8.
+    let arguments = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let command = String::from_utf8_lossy(&arguments).trim_end_matches('\0').replace('\0', " ");
-    let Stat { name, parent, terminal, cpu, began } = parse_stat(&stat, ticks_per_second())?;
-    let began = i64::try_from(began.as_millis()).ok()?;
+    let uptime_ms = i64::try_from(duration(stat.starttime).as_millis()).ok()?;
     Some(ContainerProcess {
         pid: pid.as_raw().unsigned_abs(),
-        parent,
+        parent: stat.ppid.unsigned_abs(),
         user: named.map_or_else(|| uid.to_string(), |user| user.name),
-        started_at: Timestamp(processors.started_at * 1000 + began),
-        cpu,
-        terminal,
-        command: if command.is_empty() { format!("[{name}]") } else { command },
+        started_at: Timestamp(processors.started_at * 1000 + uptime_ms),
+        cpu: duration(stat.utime + stat.stime),
+        terminal: terminal(stat.tty_nr()),
+        command: if command.is_empty() { format!("[{}]", stat.comm) } else { command },
     })
 }
 
-/// What a process is doing, by the letter of proc_pid_stat(5); `None` if it has ended.
+/// Returns the state letter of proc_pid_stat(5); `None` if the process has ended.
 pub(crate) fn doing(pid: Pid) -> Option<char> {
-    parse_doing(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+    Some(Process::new(pid.as_raw()).ok()?.stat().ok()?.state)
 }
 
-fn parse_doing(text: &str) -> Option<char> {
-    text.rsplit_once(')')?.1.trim_start().chars().next()
-}
-
-fn ticks_per_second() -> u64 {
-    // What every Linux has had for long.
-    const USUAL: u64 = 100;
-    let told = sysconf(SysconfVar::CLK_TCK).ok().flatten();
-    told.and_then(|ticks| u64::try_from(ticks).ok()).filter(|&ticks| ticks > 0).unwrap_or(USUAL)
-}
-
-fn parse_processors(text: &str, ticks_per_second: u64) -> Processors {
-    let mut found = Processors::default();
-    for line in text.lines() {
-        let mut fields = line.split_whitespace();
-        match fields.next() {
-            // What guests used is part of the first fields already.
-            Some("cpu") => {
-                let ticks = fields.take(8).filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
-                found.time = span(ticks, ticks_per_second);
-            }
-            Some("btime") => found.started_at = fields.next().and_then(|at| at.parse().ok()).unwrap_or(0),
-            Some(name) if name.starts_with("cpu") => found.count += 1,
-            _ => {}
-        }
-    }
-    found
-}
-
-struct Stat {
-    name: String,
-    parent: u32,
-    terminal: Option<String>,
-    cpu: Duration,
-    /// After the node did.
-    began: Duration,
-}
-
-/// Reads the fields of proc_pid_stat(5). The second one, in parentheses, may contain anything.
-fn parse_stat(text: &str, ticks_per_second: u64) -> Option<Stat> {
-    let (before, after) = text.rsplit_once(')')?;
-    let (_, name) = before.split_once('(')?;
-    let fields: Vec<&str> = after.split_whitespace().collect();
-    let number = |field: usize| fields.get(field - 3)?.parse::<u64>().ok();
-    let ticks = number(14)? + number(15)?;
-    Some(Stat {
-        name: name.to_owned(),
-        parent: u32::try_from(number(4)?).ok()?,
-        terminal: terminal(number(7)?),
-        cpu: span(ticks, ticks_per_second),
-        began: span(number(22)?, ticks_per_second),
-    })
-}
-
-/// The name of a terminal by its device: the lower byte of the minor number, the major one, the rest of the minor one.
-fn terminal(device: u64) -> Option<String> {
-    let (major, minor) = (device >> 8 & 0xfff, device & 0xff | device >> 12 & 0xfff00);
+fn terminal((major, minor): (i32, i32)) -> Option<String> {
     match major {
         0 => None,
         136..=143 => Some(format!("pts/{}", (major - 136) << 20 | minor)),
@@ -130,8 +87,8 @@ fn terminal(device: u64) -> Option<String> {
     }
 }
 
-fn span(ticks: u64, ticks_per_second: u64) -> Duration {
-    Duration::from_millis(ticks.saturating_mul(1000) / ticks_per_second)
+fn duration(ticks: u64) -> Duration {
+    Duration::from_millis(ticks.saturating_mul(1000) / procfs::ticks_per_second())
 }
 
 #[cfg(test)]
@@ -139,23 +96,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_is_read_whatever_its_name_is() {
-        let text = "42 (a) (b 1) S 7 42 42 34817 42 4194560 1 0 0 0 150 50 0 0 20 0 1 0 12345 0 0";
-        let stat = parse_stat(text, 100).unwrap();
-        assert_eq!(
-            (stat.name.as_str(), stat.parent, stat.terminal.as_deref()),
-            ("a) (b 1", 7, Some("pts/1"))
-        );
-        assert_eq!((stat.cpu, stat.began), (Duration::from_secs(2), Duration::from_millis(123_450)));
-        assert!(parse_stat("42 (x) S 7", 100).is_none());
-        assert_eq!((parse_doing(text), parse_doing("42 (x)")), (Some('S'), None));
-    }
-
-    #[test]
-    fn the_time_of_all_processors_is_added_up_without_guests() {
-        let text = "cpu  100 0 100 700 50 0 25 25 999 999\ncpu0 1\ncpu1 1\nintr 5\nbtime 1700000000\n";
-        let expected = Processors { count: 2, time: Duration::from_secs(10), started_at: 1_700_000_000 };
-        assert_eq!(parse_processors(text, 100), expected);
+    fn terminals_are_named_as_by_ps() {
+        let names = [(0, 0), (136, 1), (4, 2)].map(terminal);
+        assert_eq!(names, [None, Some("pts/1".into()), Some("tty2".into())]);
     }
 
     #[test]

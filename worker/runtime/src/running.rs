@@ -157,9 +157,7 @@ impl Running {
                 return Ok(record);
             }
             let (recovery, dir) = (self.recovery.clone(), self.dir.clone());
-            let found = tokio::task::spawn_blocking(move || recovery.find(&dir)).await;
-            // The task is never cancelled, so it can only have panicked.
-            match found.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))? {
+            match proto::blocking(move || recovery.find(&dir)).await? {
                 State::Ended(record) | State::Lost(record) => return Ok(record),
                 // The shim lives, but let this connection go.
                 State::Running(_) => tokio::time::sleep(AGAIN).await,

@@ -29,13 +29,11 @@ use std::{
     collections::BTreeMap,
     fs, io,
     os::unix::fs::DirBuilderExt,
-    panic,
     path::{Path, PathBuf},
     sync::{Arc, PoisonError, RwLock},
     thread,
     time::Duration,
 };
-use tokio::task::spawn_blocking;
 use worker_core::{
     oci_spec::{NodeCgroups, cgroup_options::CgroupSupport, exec::ExecSpec},
     user_map::UserMap,
@@ -210,9 +208,7 @@ impl Runtime {
             }
             exec::start(&shims, &dir, spec, is_tied)
         };
-        let started = spawn_blocking(start).await;
-        // Never aborted: it can only have panicked.
-        started.unwrap_or_else(|failed| panic::resume_unwind(failed.into_panic()))
+        proto::blocking(start).await
     }
 
     /// The processes of a task's container.

@@ -3,14 +3,12 @@
 use super::{
     BuildCommand, BuildNetwork, BuildOutput, BuildRunError, mounts::Mounts, network, spec, unmap::unmap_tree,
 };
-use crate::{
-    blocking::blocking,
-    executor::{
-        Node,
-        task_files::{Content, TaskFiles},
-    },
+use crate::executor::{
+    Node,
+    task_files::{Content, TaskFiles},
 };
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{
         Signal, TaskId,

@@ -2,11 +2,13 @@
 
 use super::{BuildNetwork, BuildRunError, BuildSettings};
 use crate::{
-    blocking::blocking,
     executor::{Node, connection::ConnectError, name_lookup::default_name_lookup, task_files::Content},
     network::{dns_servers::Client, host_dns::node_addresses},
 };
-use proto::model::{DnsConfig, HostTarget, TaskId, TaskNetwork};
+use proto::{
+    blocking,
+    model::{DnsConfig, HostTarget, TaskId, TaskNetwork},
+};
 use std::{
     net::{Ipv4Addr, Ipv6Addr},
     sync::Arc,

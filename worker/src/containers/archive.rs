@@ -1,10 +1,11 @@
 //! Copies files out of a container and into it, whether it runs or not.
 
 use super::{Containers, refusal, say};
-use crate::{blocking::blocking, executor::Node};
+use crate::executor::Node;
 use build_core::compression::decompress;
 use futures::{Stream, StreamExt};
 use proto::{
+    blocking,
     error_chain::Chain,
     model::TaskId,
     wire::{

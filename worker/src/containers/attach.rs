@@ -6,12 +6,12 @@ use super::{
     refusal, say,
 };
 use crate::{
-    blocking::blocking,
     board::{Observed, Run},
     ledger::{LedgerError, OwnTask},
 };
 use futures::{FutureExt, Stream, future::OptionFuture};
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{Task, TaskId, TaskState, TaskStatus},
     wire::{

@@ -1,11 +1,9 @@
 //! Runs the hooks and dump commands of backup policies.
 
 use super::{Containers, OUTPUTS_MAX, program::carry};
-use crate::{
-    blocking::blocking,
-    storage::volumes::{StepContext, VolumeCopies, VolumeStepError},
-};
+use crate::storage::volumes::{StepContext, VolumeCopies, VolumeStepError};
 use proto::{
+    blocking,
     model::TaskId,
     wire::{ContainerOutput, container_output::Kind, volume_step::Exec},
 };

@@ -1,8 +1,9 @@
 //! The layers of a container, for diff, export and commit, and their sizes.
 
 use super::Containers;
-use crate::{blocking::blocking, board::Reader, build::unmap_xattr, executor::Node};
+use crate::{board::Reader, build::unmap_xattr, executor::Node};
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{DesiredState, ServiceSpec, Task, TaskId, standalone::ContainerOptions},
 };

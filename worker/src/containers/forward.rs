@@ -1,9 +1,9 @@
 //! Connections to a container's ports from inside its network, where nothing is in between.
 
 use super::{Containers, refusal, say};
-use crate::blocking::blocking;
 use futures::{Stream, StreamExt};
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{TaskId, TaskNetwork, TaskState},
     wire::{

@@ -1,11 +1,9 @@
 //! Lists the containers of the node. Every Docker request does this, so it contacts no shim.
 
 use super::{Containers, details::Described};
-use crate::{
-    blocking::blocking,
-    ledger::{LedgerError, OwnTask},
-};
+use crate::ledger::{LedgerError, OwnTask};
 use proto::{
+    blocking,
     convert::address_in_words,
     model::{NetworkAddress, NetworkInfo, Task},
     wire::{self, ContainerStdin, ListContainersResponse, LocalContainer},

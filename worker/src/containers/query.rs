@@ -2,7 +2,6 @@
 
 use super::{Containers, refusal, volume};
 use crate::{
-    blocking::blocking,
     executor::{Node, container_writers},
     load::{path_check, probe_signals},
     storage::{
@@ -13,6 +12,7 @@ use crate::{
 };
 use futures::future::join_all;
 use proto::{
+    blocking,
     error_chain::full_chain,
     model::mount_options::LOCAL_DRIVER,
     wire::{

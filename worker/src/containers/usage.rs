@@ -1,8 +1,8 @@
 //! What runs in a container, and what it uses.
 
 use super::{Containers, refusal, say};
-use crate::blocking::blocking;
 use proto::{
+    blocking,
     error_chain::Chain,
     model::TaskId,
     wire::{

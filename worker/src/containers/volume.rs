@@ -6,12 +6,12 @@ use super::{
     refusal, say,
 };
 use crate::{
-    blocking::blocking,
     executor::Node,
     storage::volumes::{NamedVolumeError, TransferError},
 };
 use futures::Stream;
 use proto::{
+    blocking,
     error_chain::{Chain, full_chain},
     model::{Task, TaskState},
     wire::{

@@ -1,8 +1,11 @@
 //! Updates a task's kept anonymous volumes when it starts. During its preparation, its predecessor may still write to them.
 
 use super::{image_cache::ContainerImage, mounts::with_declared, node::Node};
-use crate::{blocking::blocking, storage::volumes::Origin};
-use proto::model::{Mount, MountKind, Task, anonymous_volumes::is_same_target};
+use crate::storage::volumes::Origin;
+use proto::{
+    blocking,
+    model::{Mount, MountKind, Task, anonymous_volumes::is_same_target},
+};
 use std::{io, sync::Arc};
 use tracing::warn;
 use worker_core::{own_task::is_own, templates};

@@ -1,12 +1,10 @@
 //! What is seen of a container's connections: that it listens, and that the last is answered.
 
 use super::{node::Node, redirects};
-use crate::{
-    blocking::blocking,
-    network::host_ports::{Listeners, PortError, tcp_tables},
-};
+use crate::network::host_ports::{Listeners, PortError};
 use proto::{
     backoff::Backoff,
+    blocking,
     error_chain::Chain,
     model::{PublishedPort, Task},
 };
@@ -19,7 +17,7 @@ use worker_core::{
     listeners::{awaited_ports, longest_patience, open_connections, patience},
     network::{Opening, PortKey},
 };
-use worker_network::{Namespace, tcp_sockets};
+use worker_network::{Namespace, socket_tables, tcp_sockets};
 
 /// The shortest delay between two polls of a container's sockets.
 const POLL_DELAY_MIN: Duration = Duration::from_millis(10);
@@ -117,7 +115,7 @@ async fn in_use(container: &Namespace, proxies: &BTreeSet<IpAddr>) -> Result<usi
         Ok(sockets) => Ok(connections::in_use(&sockets, proxies)),
         Err(error) => {
             debug!(error = %Chain(&error), "cannot inspect sockets; counting all open connections as active");
-            Ok(open_connections(&container.run(tcp_tables).await??))
+            Ok(open_connections(&container.run(socket_tables::tcp).await??))
         }
     }
 }

@@ -8,8 +8,10 @@ use super::{
     prepare::{Preparation, PrepareError},
     secret_mounts::{self, SecretMountsError},
 };
-use crate::blocking::blocking;
-use proto::model::{BindOptions, TaskReason, standalone::ContainerOptions};
+use proto::{
+    blocking,
+    model::{BindOptions, TaskReason, standalone::ContainerOptions},
+};
 use std::path::PathBuf;
 use worker_core::{
     cdi::{ContainerEdits, HeldDevice},

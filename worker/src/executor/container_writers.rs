@@ -5,7 +5,6 @@
 
 use super::Node;
 use crate::{
-    blocking::blocking,
     ledger::LedgerError,
     storage::{
         dockerd::{self, Container},
@@ -13,6 +12,7 @@ use crate::{
     },
 };
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{
         Task,

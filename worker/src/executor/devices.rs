@@ -1,11 +1,9 @@
 //! Container Device Interface (CDI) devices of the node, as its spec files currently describe them.
 
-use crate::{
-    blocking::blocking,
-    ledger::{Holding, Ledger, LedgerError},
-};
+use crate::ledger::{Holding, Ledger, LedgerError};
 use proto::{
     aligned_timer::nap,
+    blocking,
     convert::check_description,
     error_chain::Chain,
     model::{GenericResources, NodeDescription, Task, TaskId},

@@ -2,8 +2,11 @@
 //! routes from the host. The list of endpoints is empty for all other containers.
 
 use super::{connection::ConnectError, node::Node};
-use crate::{blocking::blocking, network::endpoints::mac_address};
-use proto::model::{NetworkId, Task};
+use crate::network::endpoints::mac_address;
+use proto::{
+    blocking,
+    model::{NetworkId, Task},
+};
 use std::net::Ipv4Addr;
 use worker_core::{
     known::Known,

@@ -3,8 +3,8 @@
 //! A hook's process is tied to the daemon. Each success is recorded, so the next daemon repeats only the one that was interrupted.
 
 use super::node::Node;
-use crate::blocking::blocking;
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{Hook, HookPhase, Task, container::STOP_GRACE_PERIOD, task::LAST_LINES_MAX},
 };

@@ -1,8 +1,8 @@
 //! The end of what a container wrote, kept with its task's status: its log goes with the node.
 
 use super::node::Node;
-use crate::blocking::blocking;
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{TaskId, task::LAST_LINES_MAX},
 };

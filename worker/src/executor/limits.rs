@@ -1,8 +1,8 @@
 //! Validates the resource limits of containers, and changes them while a standalone container runs.
 
 use super::{disk_limits, node::Node};
-use crate::blocking::blocking;
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{
         Task, TaskSpec,

@@ -1,8 +1,9 @@
 //! Resolves the legacy links of standalone containers in the network `bridge`.
 
 use super::{node::Node, pinned_image, task_files::TaskFilesError};
-use crate::{blocking::blocking, ledger::LedgerError};
+use crate::ledger::LedgerError;
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{
         Task, TaskId,

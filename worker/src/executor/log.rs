@@ -1,12 +1,14 @@
 //! What becomes of a container's output: in its files, and with whoever else is to have it.
 
 use super::node::Node;
-use crate::blocking::blocking;
 use jiff::Timestamp;
 use oci_spec::runtime::Spec;
-use proto::model::{
-    Problems, Task,
-    log::{LogConfig, LogDriver, LogSettings},
+use proto::{
+    blocking,
+    model::{
+        Problems, Task,
+        log::{LogConfig, LogDriver, LogSettings},
+    },
 };
 use std::{collections::BTreeMap, sync::Arc};
 use worker_core::own_task::is_own;

@@ -5,11 +5,11 @@ use super::{
     node::Node,
     task_files::NameLookup,
 };
-use crate::{
-    blocking::blocking,
-    network::host_dns::{HostDns, node_addresses},
+use crate::network::host_dns::{HostDns, node_addresses};
+use proto::{
+    blocking,
+    model::{DnsConfig, Task},
 };
-use proto::model::{DnsConfig, Task};
 use std::{io, path::Path};
 use worker_core::{
     dns::Reach,

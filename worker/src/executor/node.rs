@@ -2,7 +2,6 @@
 
 use crate::{
     OwnEvents,
-    blocking::blocking,
     config::WorkerConfig,
     executor::{
         bind_sources::BindSources, container_writers::WriterChecks, credentials::CredentialStore,
@@ -22,13 +21,11 @@ use crate::{
 };
 use oci_spec::runtime::Capability;
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{NodeDescription, TaskId, log::LogConfig},
 };
-use std::{
-    fs,
-    sync::{Arc, atomic::AtomicBool},
-};
+use std::sync::{Arc, atomic::AtomicBool};
 use tracing::warn;
 use worker_core::{
     container_defaults::ContainerDefaults, oci_spec::capabilities_from_mask, user_map::UserMap,
@@ -199,13 +196,8 @@ impl Node {
 
 /// What this process holds and could hand on: a daemon in a container may lack some.
 fn own_capabilities() -> Vec<Capability> {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-        u64::from_str_radix(line.trim(), 16).ok()
-    };
-    let (held, bound) = (mask("CapPrm:").unwrap_or(0), mask("CapBnd:").unwrap_or(0));
-    capabilities_from_mask(held & bound)
+    let status = procfs::process::Process::myself().and_then(|process| process.status());
+    capabilities_from_mask(status.map_or(0, |status| status.capprm & status.capbnd.unwrap_or(0)))
 }
 
 #[cfg(test)]

@@ -18,7 +18,6 @@ use super::{
 };
 use crate::network::host_ports::{self, PortError};
 use crate::{
-    blocking::blocking,
     executor::{
         devices::GiveError,
         task_files::{Content, TaskFilesError},
@@ -28,9 +27,12 @@ use crate::{
     network::networks::NetworkFault,
     storage::volumes::{DirectoryError, MarkError},
 };
-use proto::model::{
-    ContainerSpec, HookPhase, Mount, MountKind, PULL_FAILED, ProbeKind, ServiceSpec, Task, TaskNetwork,
-    TaskReason,
+use proto::{
+    blocking,
+    model::{
+        ContainerSpec, HookPhase, Mount, MountKind, PULL_FAILED, ProbeKind, ServiceSpec, Task, TaskNetwork,
+        TaskReason,
+    },
 };
 use std::{
     future::Future,

@@ -6,11 +6,9 @@ use super::{
     node::Node,
     prepare::{Preparation, PrepareError},
 };
-use crate::{
-    blocking::blocking,
-    storage::volumes::{Seed, TransferError},
-};
+use crate::storage::volumes::{Seed, TransferError};
 use proto::{
+    blocking,
     content_digest::ContentDigest,
     model::{
         Mount, MountKind, Task, TaskReason, VolumeOptions,

@@ -7,9 +7,11 @@ use super::{
     pinned_image::PinnedImage,
     prepare::{Preparation, PrepareError},
 };
-use crate::blocking::blocking;
 use futures::future::BoxFuture;
-use proto::model::{Mount, MountKind, Problems, Task, TaskId, standalone::ContainerOptions};
+use proto::{
+    blocking,
+    model::{Mount, MountKind, Problems, Task, TaskId, standalone::ContainerOptions},
+};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio_util::sync::CancellationToken;
 use worker_core::{

@@ -7,7 +7,6 @@ use super::{
     node::Node,
 };
 use crate::{
-    blocking::blocking,
     ledger::LedgerError,
     network::{
         host_ports::{PortError, check_publishable, host_ports},
@@ -15,7 +14,10 @@ use crate::{
     },
 };
 use futures::future::try_join_all;
-use proto::model::{HostIp, NetworkId, NetworkInfo, NetworkKind, Task, TaskConnection};
+use proto::{
+    blocking,
+    model::{HostIp, NetworkId, NetworkInfo, NetworkKind, Task, TaskConnection},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,

@@ -1,10 +1,10 @@
 //! Keeps a container from starting while one of its replicated volumes is unmounted, switching or unlinked.
 
-use crate::{
-    blocking::blocking,
-    storage::volumes::{Volumes, link},
+use crate::storage::volumes::{Volumes, link};
+use proto::{
+    blocking,
+    model::{MountKind, Task},
 };
-use proto::model::{MountKind, Task};
 use std::{fs::File, io, path::PathBuf, time::Duration};
 use worker_core::own_task::is_own;
 

@@ -2,8 +2,9 @@
 //! while it runs.
 
 use super::node::Node;
-use crate::{blocking::blocking, executor::secret_files::SecretFilesError};
+use crate::executor::secret_files::SecretFilesError;
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{Signal, Task},
 };

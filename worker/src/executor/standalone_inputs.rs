@@ -7,9 +7,11 @@ use super::{
     prepare::{Preparation, PrepareError},
     shared_namespaces::SharedNamespaces,
 };
-use crate::blocking::blocking;
 use oci_spec::runtime::Spec;
-use proto::model::{ContainerSpec, Task, TaskNetwork, TaskReason, standalone::ContainerOptions};
+use proto::{
+    blocking,
+    model::{ContainerSpec, Task, TaskNetwork, TaskReason, standalone::ContainerOptions},
+};
 use worker_core::{
     oci_spec::{CgroupVersion, DiskWeight, cgroup_options, standalone},
     own_task::is_own,

@@ -12,13 +12,14 @@ use super::{
     reconnect::{await_connections, reconnect},
     redirects, secret_mounts,
 };
+use crate::executor::pending_attach::PendingAttach;
 use crate::network::host_ports;
-use crate::{blocking::blocking, executor::pending_attach::PendingAttach};
 use futures::{
     FutureExt,
     future::{BoxFuture, OptionFuture},
 };
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{ExitStatus, HookPhase, Signal, Task, TaskId},
 };

@@ -6,16 +6,18 @@ mod probes;
 pub use files::load_history_dir;
 pub(crate) use probes::{path_check, probe_signals};
 
-use crate::{blocking::blocking, clock::Clock, executor::Node, storage::disks::read_disk};
+use crate::{clock::Clock, executor::Node, storage::disks::read_disk};
 use files::HistoryFiles;
+use procfs::{Current, Meminfo};
 use proto::{
     aligned_timer::ticks,
+    blocking,
     model::NodeId,
     wire::{LoadHistory, LoadHistoryRequest, NodeSignals},
 };
 use std::{
     collections::BTreeMap,
-    fs, io,
+    io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -177,9 +179,8 @@ impl Monitor {
     /// Reads the counters, and stores the previous minute if it is complete. Blocking.
     fn sample(&self, history: &mut History) {
         let now = self.clock.now();
-        let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let mut sample = Sample {
-            machine: Machine::parse(&read("/proc/stat"), &read("/proc/meminfo")).unwrap_or_default(),
+            machine: read_machine().unwrap_or_default(),
             disk_bytes: read_disk(&self.data_dir).map_or(0, |disk| disk.bytes.used),
             tasks: Vec::new(),
             routes: self.node.proxies.sample_responses(),
@@ -214,4 +215,16 @@ impl History {
         }
         self.is_failing = result.is_err();
     }
+}
+
+fn read_machine() -> Option<Machine> {
+    let (processors, memory) = (worker_runtime::processes::processors(), Meminfo::current().ok()?);
+    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    Some(Machine {
+        cpus: processors.count.into(),
+        busy_ticks: millis(processors.time.saturating_sub(processors.idle)),
+        total_ticks: millis(processors.time),
+        memory_bytes: memory.mem_total.saturating_sub(memory.mem_available?),
+        memory_total_bytes: memory.mem_total,
+    })
 }

@@ -1,10 +1,10 @@
 //! Compresses the spool, and evicts what exceeds the retention limits.
 
 use super::{LogArchive, create_private, if_exists, segment::Segment};
-use crate::blocking::blocking;
 use jiff::Timestamp;
 use proto::{
     aligned_timer::nap,
+    blocking,
     model::{TaskId, log::LogRetention},
 };
 use std::{

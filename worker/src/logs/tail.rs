@@ -3,14 +3,12 @@
 use crate::board::{Board, Run};
 use jiff::Timestamp;
 use proto::{
+    blocking,
     model::{TaskId, TaskState},
     wire::{LogChunk, LogLine, LogOptions, log_line},
 };
 use std::time::Duration;
-use tokio::{
-    sync::mpsc,
-    task::{JoinError, spawn_blocking},
-};
+use tokio::sync::mpsc;
 use worker_core::own_task::is_active;
 use worker_runtime::logs::{self, LogEntry, LogError, LogReader, Next, Stream};
 
@@ -37,12 +35,6 @@ pub(super) enum TailError {
         #[source]
         source: LogError,
     },
-    #[error("the log reader of task {task} was stopped")]
-    Ended {
-        task: TaskId,
-        #[source]
-        source: JoinError,
-    },
 }
 
 /// Sends a task's log until its end, or until nobody takes it.
@@ -68,11 +60,12 @@ pub(super) async fn read(
         return Ok(());
     }
     let container = board.container(task);
-    let mut reader = blocking(task, move || logs::read(&container, options)).await?;
+    let failed = |source| TailError::Log { task, source };
+    let mut reader = blocking(move || logs::read(&container, options)).await.map_err(failed)?;
     loop {
         // Checked before the read, so that the last lines are not missed.
         let has_ended = run.as_ref().is_some_and(Run::has_ended);
-        let chunk = blocking(task, move || next_chunk(reader)).await?;
+        let chunk = blocking(move || next_chunk(reader)).await.map_err(failed)?;
         if !chunk.lines.is_empty() {
             let lines = chunk.lines;
             let chunk = LogChunk { task_id: task.to_string(), lines, warning: String::new() };
@@ -155,12 +148,4 @@ pub(super) fn line(entry: LogEntry) -> LogLine {
     // Nanoseconds fit until the year 2262.
     let at_ns = i64::try_from(entry.time.as_nanosecond()).unwrap_or(i64::MAX);
     LogLine { at_ns, stream: stream.into(), data: entry.raw.unwrap_or_else(|| entry.text.into_bytes()) }
-}
-
-async fn blocking<T: Send + 'static>(
-    task: TaskId,
-    read: impl FnOnce() -> Result<T, LogError> + Send + 'static,
-) -> Result<T, TailError> {
-    let read = spawn_blocking(read).await.map_err(|source| TailError::Ended { task, source })?;
-    read.map_err(|source| TailError::Log { task, source })
 }

@@ -1,15 +1,13 @@
 //! Embedded DNS servers: one for each container that is in a user-defined network or cannot reach the node's DNS servers.
 
-use crate::{
-    blocking::blocking,
-    network::{
-        host_dns::{HostDns, HostDnsWatch, at_port, node_addresses},
-        networks::Networks,
-    },
+use crate::network::{
+    host_dns::{HostDns, HostDnsWatch, at_port, node_addresses},
+    networks::Networks,
 };
 use proto::{
     aligned_timer::nap,
     backoff::Backoff,
+    blocking,
     error_chain::Chain,
     model::{DnsConfig, NetworkId, TaskId},
 };

@@ -1,16 +1,20 @@
 //! Host ports that a task publishes. A port is rejected if a host process listens on it.
 
+use procfs::{
+    ProcError,
+    process::{FDTarget, Process, all_processes},
+};
 use proto::model::{HostIp, PublishedPort, ServiceSpec};
 use std::{
     collections::BTreeMap,
-    fs, io,
+    fs,
     net::{IpAddr, SocketAddr},
 };
 use worker_core::{
-    listeners::{Listener, sctp_listeners, tcp_listeners, udp_listeners},
+    listeners::{Listener, listening, sctp_listeners},
     network::{HostPort, Opening, PortKey, Protocol},
 };
-use worker_network::{Namespace, NamespaceError, Network};
+use worker_network::{Namespace, NamespaceError, Network, socket_tables};
 
 /// The first port that the system chooses for programs that ask for any, in a network namespace that was just made.
 const FIRST_CHOSEN_PORT: u16 = 32_768;
@@ -24,12 +28,8 @@ pub(crate) enum PortError {
     )]
     InUse { port: PortKey, address: SocketAddr, user: String },
     /// The node's sockets can't be listed.
-    #[error("cannot list this node's listening sockets in `{path}`")]
-    List {
-        path: &'static str,
-        #[source]
-        source: io::Error,
-    },
+    #[error("cannot list this node's listening sockets")]
+    List(#[from] ProcError),
     /// The node's network can't be looked into.
     #[error("cannot inspect the host network")]
     Namespace(#[from] NamespaceError),
@@ -134,47 +134,24 @@ fn listens_at(address: IpAddr, host_ip: Option<HostIp>) -> bool {
 
 /// The sockets that wait for peers in the calling thread's network namespace.
 fn listeners() -> Result<BTreeMap<Protocol, Vec<Listener>>, PortError> {
-    let tcp = tcp_tables()?.iter().flat_map(|table| tcp_listeners(table)).collect();
-    let udp = tables(["/proc/thread-self/net/udp", "/proc/thread-self/net/udp6"])?;
-    let udp = udp.iter().flat_map(|table| udp_listeners(table)).collect();
-    let sctp = tables(["/proc/thread-self/net/sctp/eps"])?;
-    let sctp = sctp.iter().flat_map(|table| sctp_listeners(table)).collect();
+    let (tcp, udp) = (listening(&socket_tables::tcp()?), listening(&socket_tables::udp()?));
+    // The table is missing unless the kernel has loaded SCTP.
+    let sctp = sctp_listeners(&fs::read_to_string("/proc/thread-self/net/sctp/eps").unwrap_or_default());
     Ok(BTreeMap::from([(Protocol::Tcp, tcp), (Protocol::Udp, udp), (Protocol::Sctp, sctp)]))
-}
-
-/// The TCP sockets of the calling thread's network namespace, as text.
-pub(crate) fn tcp_tables() -> Result<Vec<String>, PortError> {
-    tables(["/proc/thread-self/net/tcp", "/proc/thread-self/net/tcp6"])
-}
-
-fn tables<const N: usize>(paths: [&'static str; N]) -> Result<Vec<String>, PortError> {
-    let mut tables = Vec::new();
-    for path in paths {
-        match fs::read_to_string(path) {
-            Ok(table) => tables.push(table),
-            // A kernel without IPv6, or without SCTP.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(source) => return Err(PortError::List { path, source }),
-        }
-    }
-    Ok(tables)
 }
 
 /// Names the program that has a socket open; `None` if it can't be found.
 fn program(inode: u64) -> Option<String> {
-    let wanted = format!("socket:[{inode}]");
-    let has_it = |pid: &u32| {
-        let open = fs::read_dir(format!("/proc/{pid}/fd")).ok();
-        open.into_iter()
+    let has_it = |process: &Process| {
+        process
+            .fd()
+            .into_iter()
             .flatten()
             .flatten()
-            .any(|file| fs::read_link(file.path()).is_ok_and(|target| target.as_os_str() == wanted.as_str()))
+            .any(|file| matches!(file.target, FDTarget::Socket(open) if open == inode))
     };
-    let pids =
-        fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let pid = pids.into_iter().find(has_it)?;
-    let name = fs::read_to_string(format!("/proc/{pid}/comm")).ok()?;
-    Some(format!("`{}` (process {pid})", name.trim()))
+    let stat = all_processes().ok()?.flatten().find(has_it)?.stat().ok()?;
+    Some(format!("`{}` (process {})", stat.comm, stat.pid))
 }
 
 #[cfg(test)]

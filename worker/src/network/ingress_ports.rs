@@ -2,11 +2,11 @@
 //! on it.
 
 use crate::{
-    blocking::blocking,
     ledger::{AnsweredPorts, Ledger},
     network::host_ports::Listeners,
 };
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{NetworkId, NetworkTable, PublishedPort},
 };

@@ -7,7 +7,6 @@
 //! ```
 
 use crate::{
-    blocking::blocking,
     ledger::Ledger,
     network::{
         kernel::Kernel,
@@ -16,6 +15,7 @@ use crate::{
     },
 };
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{NetworkId, NetworkInfo, NetworkTable, Task, TaskId},
 };

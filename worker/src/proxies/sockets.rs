@@ -4,7 +4,8 @@
 //! user depends on user namespace remapping; on the host, only root can enter the directory's parent.
 
 use super::{Proxies, control};
-use crate::{blocking::blocking, config::BuiltinConnections};
+use crate::config::BuiltinConnections;
+use proto::blocking;
 use std::{
     fs::{self, DirBuilder, File, Permissions},
     io,

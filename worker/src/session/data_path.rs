@@ -1,8 +1,9 @@
 //! The data path's part of a session: its configuration comes in, and tunnel reports go out.
 
 use super::{SessionError, message};
-use crate::{blocking::blocking, data_path::DataPathStore, executor::Node};
+use crate::{data_path::DataPathStore, executor::Node};
 use proto::{
+    blocking,
     model::{DataPath, TunnelReport},
     wire::{self, AgentMessage, DataPathUpdate, agent_message},
 };

@@ -1,17 +1,17 @@
 //! Node description that this node reports to the managers.
 
 use nix::unistd::gethostname;
+use procfs::{Current, Meminfo};
 use proto::{
     feature_level::FEATURE_LEVEL,
     model::{DiskCondition, GenericResources, NodeDescription},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    env, fs,
+    env,
     net::IpAddr,
     thread,
 };
-use worker_core::memory;
 
 /// Describes this node; what can't be found out is left zero or empty.
 pub fn describe(
@@ -20,14 +20,13 @@ pub fn describe(
     data_path_addr: Option<IpAddr>,
 ) -> NodeDescription {
     let hostname = gethostname().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     NodeDescription {
         hostname,
         os: env::consts::OS.into(),
         arch: image_architecture(env::consts::ARCH).into(),
         // Counts only processors this daemon, and so its containers, may run on.
         nano_cpus: thread::available_parallelism().map_or(0, |cpus| cpus.get() as u64 * 1_000_000_000),
-        memory_bytes: memory::bytes(&meminfo, "MemTotal").unwrap_or(0),
+        memory_bytes: Meminfo::current().map_or(0, |memory| memory.mem_total),
         version: env!("CARGO_PKG_VERSION").into(),
         engine_labels,
         feature_level: FEATURE_LEVEL,

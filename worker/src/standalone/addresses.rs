@@ -1,8 +1,9 @@
 //! Resolves the networks that a container requests, acquires its addresses for each run, and releases them after the exit.
 
 use super::{PlaceError, StandaloneContainers, StandaloneError};
-use crate::{blocking::blocking, network::members::NetworkLabel};
+use crate::network::members::NetworkLabel;
 use proto::{
+    blocking,
     model::{
         Alias, NetworkAddress, NetworkId, NetworkKind, Problems, ServiceSpec, Task, TaskId, TaskNetwork,
         standalone::ContainerOptions,

@@ -2,7 +2,6 @@
 
 use super::{Join, StandaloneContainers, StandaloneError, spawned};
 use crate::{
-    blocking::blocking,
     executor::{
         self,
         provision::{mounts_of, mounts_of_task, provision},
@@ -10,6 +9,7 @@ use crate::{
     ledger::OwnTask,
 };
 use proto::{
+    blocking,
     convert::standalone::{ContainerRequest, LinkRequest, References, VolumesFrom},
     model::{
         GenericResources, Mount, MountKind, Name, ServiceSpec, Task, TaskId, TaskNetwork, Timestamp,

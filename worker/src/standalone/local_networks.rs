@@ -2,7 +2,6 @@
 
 use super::{PlaceError, StandaloneContainers};
 use crate::{
-    blocking::blocking,
     executor::Node,
     ledger::LedgerError,
     network::{endpoints::describe, host_routes::around, members::NetworkLabel},
@@ -10,6 +9,7 @@ use crate::{
 use ipnet::IpNet;
 use nix::ifaddrs::getifaddrs;
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{NetworkId, NetworkKind, TaskState, Timestamp},
     wire::{self, CreateLocalNetworkRequest, IpamPool, LocalNetworkMember},

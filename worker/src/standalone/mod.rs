@@ -31,12 +31,14 @@ pub use stop::Stop;
 pub use wait::WaitCondition;
 
 use crate::{
-    blocking::blocking,
     board::{Board, Observed},
     executor::Node,
     ledger::OwnTask,
 };
-use proto::model::{NodeId, Task, TaskId};
+use proto::{
+    blocking,
+    model::{NodeId, Task, TaskId},
+};
 use std::{
     collections::BTreeMap,
     future::Future,

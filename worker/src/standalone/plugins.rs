@@ -3,13 +3,13 @@
 
 use crate::storage::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
 use crate::{
-    blocking::blocking,
     board::Observed,
     clock::Clock,
     standalone::{NewContainer, Removal, StandaloneContainers, StandaloneError, Stop},
     storage::volume_plugins::{VolumePlugins, await_plugin},
 };
 use proto::{
+    blocking,
     convert::standalone::{ContainerRequest, References},
     error_chain::Chain,
     model::{Task, TaskId, TaskStatus, standalone::ContainerOptions},

@@ -1,12 +1,12 @@
 //! Assigns the host ports of a standalone container at each start.
 
 use crate::{
-    blocking::blocking,
     executor::Node,
     ledger::LedgerError,
     network::host_ports::{Listeners, PortError, host_ports},
 };
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{PortProtocol, PublishedPort, Task},
 };

@@ -1,8 +1,7 @@
 //! Removes containers.
 
 use super::{StandaloneContainers, StandaloneError, Stop, name_of, stop::Cause};
-use crate::blocking::blocking;
-use proto::model::Task;
+use proto::{blocking, model::Task};
 use worker_core::{
     agent::LocalCommand,
     own_task::{is_active, is_own},

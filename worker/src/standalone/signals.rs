@@ -1,8 +1,11 @@
 //! Signals, pause and unpause, for standalone containers and service tasks.
 
 use super::{StandaloneContainers, StandaloneError, name_of};
-use crate::{blocking::blocking, board::Board, executor::Node};
-use proto::model::{Signal, Task, TaskId};
+use crate::{board::Board, executor::Node};
+use proto::{
+    blocking,
+    model::{Signal, Task, TaskId},
+};
 use std::sync::Arc;
 use worker_core::own_task::run_number;
 

@@ -2,12 +2,12 @@
 
 use super::{StandaloneContainers, StandaloneError, missing, name_of, publishing};
 use crate::{
-    blocking::blocking,
     board::{Observed, Run},
     clock::Clock,
     ledger::OwnTask,
 };
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{DesiredState, PublishedPort, Task, TaskId, TaskState, TaskStatus},
     wire::{ContainerOutput, ContainerRefusal, ProgramStarted, container_output::Kind},

@@ -1,9 +1,10 @@
 //! Stops, kills and restarts containers.
 
 use super::{StandaloneContainers, StandaloneError, missing, name_of, signals};
-use crate::{blocking::blocking, board::Observed, ledger::OwnTask};
+use crate::{board::Observed, ledger::OwnTask};
 use futures::future::join_all;
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{Signal, Task, TaskState, container::STOP_GRACE_PERIOD, standalone::ContainerRestartPolicy},
 };

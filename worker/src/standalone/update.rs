@@ -1,8 +1,9 @@
 //! Renames standalone containers, and updates their limits and restart policies.
 
 use super::{StandaloneContainers, StandaloneError, name_of};
-use crate::{blocking::blocking, board::Observed, executor::limits, ledger::OwnTask};
+use crate::{board::Observed, executor::limits, ledger::OwnTask};
 use proto::{
+    blocking,
     convert::standalone::updated,
     error_chain::Chain,
     model::{Name, Problems, ServiceSpec, Task, TaskId, TaskState, standalone::ContainerOptions},

@@ -4,18 +4,19 @@
 //! What is decided is in [`worker_core::disk`] and [`worker_core::memory`]. What runs is left alone.
 
 use crate::{
-    blocking::blocking,
     config::{CacheReclaimer, WorkerConfig},
     log_archive::LogArchive,
 };
 use nix::sys::statvfs::statvfs;
+use procfs::{Current, Meminfo};
 use proto::{
     aligned_timer::nap,
+    blocking,
     error_chain::Chain,
     model::{DiskCondition, Reclaimed, Timestamp},
 };
 use std::{
-    fs, io,
+    io,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, SystemTime},
@@ -97,10 +98,8 @@ impl Disks {
         let of_disk = |folder: &PathBuf| {
             disk::pressure(before, &folder.display().to_string(), look_at(folder)?, self.marks)
         };
-        let of_memory = || {
-            let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-            memory::pressure(before, &meminfo).map(str::to_owned)
-        };
+        let of_memory =
+            || memory::pressure(before, Meminfo::current().ok()?.mem_available?).map(str::to_owned);
         self.folders.iter().find_map(of_disk).or_else(of_memory).unwrap_or_default()
     }
 

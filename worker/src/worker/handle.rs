@@ -1,7 +1,6 @@
 //! The daemon's interface to a worker.
 
 use crate::{
-    blocking::blocking,
     board::Board,
     build::BuildRunner,
     config::WorkerConfig,
@@ -13,7 +12,10 @@ use crate::{
     standalone::{StandaloneContainers, Wished, plugins::RunningPlugins, uplink::Uplink},
     task_store::StoreCloser,
 };
-use proto::model::{NodeId, ServiceId, Task};
+use proto::{
+    blocking,
+    model::{NodeId, ServiceId, Task},
+};
 use std::sync::{Arc, atomic::Ordering};
 use tokio::sync::{mpsc, watch};
 use worker_core::edge::traffic::RequestSeries;

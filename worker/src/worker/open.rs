@@ -2,7 +2,6 @@
 
 use super::{Handle, Worker};
 use crate::{
-    blocking::blocking,
     build,
     clock::Clock,
     config::{Facilities, WorkerConfig},
@@ -18,6 +17,7 @@ use crate::{
 };
 use futures::future::join_all;
 use proto::{
+    blocking,
     error_chain::Chain,
     model::{NodeId, Task, TaskId},
 };

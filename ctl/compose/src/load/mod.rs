@@ -143,18 +143,8 @@ impl<'a> Loader<'a> {
         all
     }
 
-    /// Reads and decodes a text file, with a warning if its encoding had to be guessed.
     fn decoded(&self, path: &str) -> io::Result<String> {
-        let decoded = text::decode(&self.files.read(path)?)?;
-        if let Some(line) = decoded.latin1_line {
-            let place = SourceLocation { line, ..SourceLocation::start_of(path) };
-            self.report.warn(
-                &place,
-                &KeyPath::root(),
-                "invalid UTF-8 is read as Latin-1: save the file as UTF-8",
-            );
-        }
-        Ok(decoded.text)
+        text::decode(&self.files.read(path)?)
     }
 
     /// Reads a required text file, and reports a failure at the location that references it.

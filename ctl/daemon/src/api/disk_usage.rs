@@ -19,7 +19,7 @@ pub async fn measure(node: &Node, store: &ImageStore) -> Result<GetDiskUsageResp
         reclaimable_bytes: totals.reclaimable,
     };
     let data_dir = node.config.data_dir.clone();
-    let containers = volumes::blocking(move || {
+    let containers = proto::blocking(move || {
         worker::container_sizes(&data_dir)
             .map_err(|error| Status::internal(format!("cannot measure containers: {}", full_chain(&error))))
     });

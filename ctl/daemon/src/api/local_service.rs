@@ -162,7 +162,7 @@ impl node_local_server::NodeLocal for LocalService {
         let images = images::list(&self.store).await?.images.len();
         let config = &self.node.config;
         let (folders, by_people) = (config.cdi_spec_dirs.clone(), config.generic_resources.clone());
-        let devices = volumes::blocking(move || Ok(worker::offered_devices(&folders, &by_people))).await?;
+        let devices = proto::blocking(move || worker::offered_devices(&folders, &by_people)).await;
         let mut description = worker::describe(config.labels.clone(), devices, None);
         description.hostname.clone_from(&self.node.config.hostname);
         description.volume_plugins = volumes::plugins(&self.node).await?;

@@ -255,7 +255,7 @@ fn random_id() -> Result<String, Status> {
     let mut bytes = [0; 6];
     getrandom::fill(&mut bytes)
         .map_err(|error| Status::internal(format!("cannot generate a random ID: {error}")))?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(bytes))
 }
 
 fn describe(plugin: InstalledPlugin) -> wire::InstalledPlugin {

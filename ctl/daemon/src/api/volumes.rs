@@ -5,6 +5,7 @@ mod users;
 use crate::node::Node;
 use docker_core::volume::is_pruned_by;
 use proto::{
+    blocking,
     error_chain::full_chain,
     model::{
         VolumeDevice, VolumeOptions, VolumePlugin,
@@ -206,13 +207,4 @@ fn of_volume(error: NamedVolumeError) -> Status {
         | NamedVolumeError::Make(_) => Status::failed_precondition(text),
         NamedVolumeError::Disk { .. } => Status::internal(text),
     }
-}
-
-/// Does something that waits for the disk on a thread of its own.
-pub async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Status> + Send + 'static,
-) -> Result<T, Status> {
-    tokio::task::spawn_blocking(work)
-        .await
-        .unwrap_or_else(|_| Err(Status::cancelled("the daemon is stopping")))
 }

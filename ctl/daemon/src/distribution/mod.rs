@@ -241,15 +241,13 @@ fn cluster_error(status: &Status) -> ClusterError {
     }
 }
 
-/// Runs disk I/O on a blocking thread.
+/// Runs disk I/O on a blocking thread, and converts its error.
 pub(crate) async fn blocking<T, E>(work: impl FnOnce() -> Result<T, E> + Send + 'static) -> Result<T, Status>
 where
     T: Send + 'static,
     E: Error + Send + 'static,
 {
-    let result =
-        tokio::task::spawn_blocking(work).await.map_err(|_| Status::unavailable("the daemon is stopping"))?;
-    result.map_err(|error| failed(&error))
+    proto::blocking(work).await.map_err(|error| failed(&error))
 }
 
 fn failed(error: &dyn Error) -> Status {

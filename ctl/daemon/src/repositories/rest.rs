@@ -144,7 +144,5 @@ fn empty(status: StatusCode) -> Response<Body> {
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, Status> {
-    Ok(tokio::task::spawn_blocking(work)
-        .await
-        .map_err(|_| Status::unavailable("the daemon is stopping"))??)
+    Ok(proto::blocking(work).await?)
 }

@@ -97,14 +97,11 @@ impl volume_agent_server::VolumeAgent for Service {
     }
 }
 
-/// Runs disk I/O on a blocking thread.
+/// Runs disk I/O on a blocking thread, and converts its error.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, VolumeStepError> + Send + 'static,
 ) -> Result<T, Status> {
-    let work: Box<dyn FnOnce() -> Result<T, VolumeStepError> + Send> = Box::new(work);
-    let result =
-        tokio::task::spawn_blocking(work).await.map_err(|error| Status::internal(error.to_string()))?;
-    result.map_err(Status::from)
+    Ok(proto::blocking(work).await?)
 }
 
 fn cancelled() -> Status {

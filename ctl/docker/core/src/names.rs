@@ -99,7 +99,7 @@ pub fn random() -> Result<String, NameError> {
 pub fn random_id() -> Result<String, NameError> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(NameError)?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(bytes))
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use docker_core::build::{
     files,
 };
 use futures::{StreamExt, stream};
+use proto::blocking;
 use std::{
     collections::BTreeMap,
     fs::File,
@@ -15,7 +16,7 @@ use std::{
     path::{Path, PathBuf},
     sync::Mutex,
 };
-use tokio::{sync::mpsc, task::spawn_blocking};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 use worker_images::Room;
@@ -78,7 +79,8 @@ impl Outputs {
 
 async fn send_tar(session: &Session, headers: Headers, archive: File) -> Result<(), Status> {
     let (sender, queued) = mpsc::channel::<BytesMessage>(CHUNKS_QUEUED);
-    let read = blocking(move || send_chunks(archive, &sender, |data| BytesMessage { data }));
+    let read =
+        async { Ok(blocking(move || send_chunks(archive, &sender, |data| BytesMessage { data })).await?) };
     let written = async {
         let mut responses = session.open(METHOD, headers, ReceiverStream::new(queued)).await?;
         while responses.message().await?.is_some() {}
@@ -154,10 +156,4 @@ fn send_chunks<M>(
             return Ok(());
         }
     }
-}
-
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> Result<T, Status> {
-    Ok(spawn_blocking(work).await.map_err(io::Error::other)??)
 }

@@ -12,10 +12,10 @@ use build_client::{Connection, Context, Provider};
 use build_core::dockerfile::MAX_BYTES;
 use docker_core::build::{BuildSpec, ContextSource, Directory, files};
 use futures::future::BoxFuture;
-use proto::error_chain::compact_chain;
 use proto::wire::{BuildEvent, BuildOptions, BuildResult, RegistryLogin, build_event::Kind};
+use proto::{blocking, error_chain::compact_chain};
 use std::{collections::BTreeMap, io, sync::Arc};
-use tokio::{sync::mpsc, task::spawn_blocking};
+use tokio::sync::mpsc;
 use tonic::Status;
 
 /// The number of events that may wait for a slow client.
@@ -92,9 +92,10 @@ impl Inputs {
                 (archive, content) = blocking(move || {
                     let content = archive.dockerfile(&name).map_err(|error| compact_chain(&error))?;
                     archive.ignore_only_build_files(&name);
-                    Ok((archive, content))
+                    Ok::<_, String>((archive, content))
                 })
-                .await?;
+                .await
+                .map_err(Status::invalid_argument)?;
                 options.dockerfile = Some(content);
             }
             provider.archive = Some(Arc::new(archive));
@@ -141,9 +142,10 @@ async fn read_files<const N: usize>(
                 .read_small(path, MAX_BYTES)
                 .map_err(|error| format!("cannot read {path:?}: {error}"))?;
         }
-        Ok(contents)
+        Ok::<_, String>(contents)
     })
     .await
+    .map_err(Status::invalid_argument)
 }
 
 async fn open(
@@ -157,14 +159,6 @@ async fn open(
             format!("cannot list the client's directory {:?}: {}", directory.name, error.status.message());
         ListError { status: Status::new(error.status.code(), message), ..error }
     })
-}
-
-/// Runs work that fails only because of the client's input.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, String> + Send + 'static,
-) -> Result<T, Status> {
-    let result = spawn_blocking(work).await.map_err(|error| Status::internal(error.to_string()))?;
-    result.map_err(Status::invalid_argument)
 }
 
 impl ClientProvider {

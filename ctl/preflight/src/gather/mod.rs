@@ -9,9 +9,9 @@ mod ports;
 use crate::{
     Options,
     facts::{DataPathPorts, Facts, Memory, Privilege, Settings},
-    parse::meminfo,
 };
 use disk::Scratch;
+use procfs::{Current, Meminfo};
 use std::{
     fs,
     net::{SocketAddr, TcpListener},
@@ -60,9 +60,8 @@ fn may_listen(addr: SocketAddr) -> Result<(), String> {
 }
 
 fn memory() -> Result<Memory, String> {
-    const PATH: &str = "/proc/meminfo";
-    let text = fs::read_to_string(PATH).map_err(|error| format!("cannot read {PATH}: {error}"))?;
-    meminfo::memory(&text).ok_or_else(|| format!("{PATH} does not report the memory size"))
+    let memory = Meminfo::current().map_err(|error| format!("cannot read /proc/meminfo: {error}"))?;
+    Ok(Memory { total: memory.mem_total, available: memory.mem_available.unwrap_or(memory.mem_free) })
 }
 
 fn has_bridge() -> bool {

@@ -2,44 +2,37 @@
 
 use crate::{
     facts::{Bound, DataPathPorts, Holder, Protocol},
-    parse::{
-        mounts,
-        sockets::{self, Entry},
-    },
+    parse::mounts,
 };
 use std::{
     collections::BTreeMap,
     fs, iter,
+    net::SocketAddr,
     path::{Path, PathBuf},
 };
-use worker_network::{Survey, is_overlay_sandbox, is_underlay};
+use worker_core::listeners::{Socket, SocketState};
+use worker_network::{Survey, is_overlay_sandbox, is_underlay, socket_tables};
 
 /// Lists the sockets at the ports of a node. The thread's own network namespace is what counts.
 pub fn bound(listen_port: u16, data_path: DataPathPorts, survey: &Survey) -> Result<Vec<Bound>, String> {
-    let mut found = Vec::new();
-    for (protocol, tables) in [(Protocol::Tcp, ["tcp", "tcp6"]), (Protocol::Udp, ["udp", "udp6"])] {
-        for table in tables {
-            let path = format!("/proc/thread-self/net/{table}");
-            let text = match fs::read_to_string(&path) {
-                Ok(text) => text,
-                // A kernel without IPv6 has no such table.
-                Err(_) if table.ends_with('6') => continue,
-                Err(error) => return Err(format!("cannot read {path}: {error}")),
-            };
-            found.extend(sockets::bound(&text, protocol).into_iter().map(|entry| (protocol, entry)));
-        }
-    }
-    found
-        .retain(|(_, entry)| [listen_port, data_path.vxlan, data_path.public()].contains(&entry.addr.port()));
+    let unreadable = |error| format!("cannot list the sockets: {error}");
+    let tcp =
+        socket_tables::tcp().map_err(unreadable)?.into_iter().filter(|it| it.state == SocketState::Listening);
+    let udp = socket_tables::udp().map_err(unreadable)?.into_iter();
+    let mut found: Vec<_> =
+        tcp.map(|it| (Protocol::Tcp, it)).chain(udp.map(|it| (Protocol::Udp, it))).collect();
+    found.retain(|(_, entry)| {
+        [listen_port, data_path.vxlan, data_path.public()].contains(&entry.local.port())
+    });
     let holders = if found.is_empty() { BTreeMap::new() } else { holders(&found) };
     let is_member = holders.values().any(|holder| matches!(holder, Holder::Process { is_daemon: true, .. }));
-    let holder = |protocol: Protocol, entry: Entry| match holders.get(&entry.inode) {
+    let holder = |protocol: Protocol, entry: Socket| match holders.get(&entry.inode) {
         Some(holder) => holder.clone(),
         None => unowned(protocol, entry, data_path, survey, is_member),
     };
-    let bound = |(protocol, entry): (Protocol, Entry)| Bound {
+    let bound = |(protocol, entry): (Protocol, Socket)| Bound {
         protocol,
-        addr: entry.addr,
+        addr: SocketAddr::new(entry.local.ip().to_canonical(), entry.local.port()),
         holder: holder(protocol, entry),
     };
     Ok(found.into_iter().map(bound).collect())
@@ -50,12 +43,12 @@ pub fn bound(listen_port: u16, data_path: DataPathPorts, survey: &Survey) -> Res
 /// A node that `is_member` of a cluster also has a VXLAN device during a path check, in a namespace that is not mounted.
 fn unowned(
     protocol: Protocol,
-    entry: Entry,
+    entry: Socket,
     data_path: DataPathPorts,
     survey: &Survey,
     is_member: bool,
 ) -> Holder {
-    let (port, is_udp) = (entry.addr.port(), protocol == Protocol::Udp);
+    let (port, is_udp) = (entry.local.port(), protocol == Protocol::Udp);
     let is_foreign_vxlan = is_udp && survey.foreign_vxlan_ports.contains(&port);
     let may_be_own = is_udp && !is_foreign_vxlan && survey.is_node;
     // While the daemon is stopped, only the underlay namespace shows that the cluster is encrypted.
@@ -82,7 +75,7 @@ fn is_mounted(matches: fn(&Path) -> bool) -> bool {
 }
 
 /// Finds the processes that have the sockets open. What ends or hides meanwhile is passed over.
-fn holders(wanted: &[(Protocol, Entry)]) -> BTreeMap<u64, Holder> {
+fn holders(wanted: &[(Protocol, Socket)]) -> BTreeMap<u64, Holder> {
     let names: BTreeMap<PathBuf, u64> =
         wanted.iter().map(|(_, entry)| (format!("socket:[{}]", entry.inode).into(), entry.inode)).collect();
     let mut holders = BTreeMap::new();

@@ -1,7 +1,5 @@
 //! Parsers for the output of the kernel, nft and iptables.
 
 pub mod iptables;
-pub mod meminfo;
 pub mod mounts;
 pub mod ruleset;
-pub mod sockets;

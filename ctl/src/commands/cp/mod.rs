@@ -1,6 +1,6 @@
 //! `cp`.
 
-mod local;
+pub(crate) mod local;
 mod place;
 mod side;
 mod transfer;
@@ -97,7 +97,8 @@ async fn copy_out(
             let root = Root::open(Path::new(&folder)).map_err(CopyFailed::from)?;
             let keep_owners = args.archive;
             let sent = open_task(&client, &task, request(name, keep_owners)).await?;
-            receive(sent, move |archive| local::unpack(&root, keep_owners, archive)).await
+            receive(sent, move |archive| local::unpack(&root, local::Content::Copy { keep_owners }, archive))
+                .await
         }
         _ => {
             let sent = open_task(&client, &task, request(name, true)).await?;

@@ -175,7 +175,7 @@ log-opts = [\"gelf-address=udp://logs:12201\", \"max-file=7\"]";
 #[test]
 fn the_configuration_file_is_decoded() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, b"\xef\xbb\xbf# M\xfcnchen\r\n").unwrap();
+    std::fs::write(&file, "\u{feff}# München\r\n").unwrap();
     assert!(read(Some(file.path())).is_ok());
 }
 

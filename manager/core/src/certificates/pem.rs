@@ -66,7 +66,7 @@ fn private_key(file: &[u8]) -> Result<String, PemError> {
 
 /// Text between the sections may be in any encoding.
 fn decode(file: &[u8]) -> Cow<'_, str> {
-    text_file::decode(file).unwrap_or_else(|| String::from_utf8_lossy(file))
+    text_file::decode(file).unwrap_or_else(|_| String::from_utf8_lossy(file))
 }
 
 fn sections(mut text: &str) -> Result<Vec<Section<'_>>, PemError> {

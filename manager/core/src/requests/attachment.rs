@@ -112,7 +112,6 @@ pub fn attach(
     let (mut addresses, mut changes) = (Vec::new(), Vec::new());
     for wanted in wanted {
         let network = state.network(wanted.network).ok_or(AttachmentError::Gone("the network"))?;
-        if wanted.number.is_none() || !network.containers.contains_key(&container) {}
         let number = match network.containers.get(&container) {
             Some(known) if known.node != node.id => return Err(AttachmentError::OfOtherNode(container)),
             Some(known) => match wanted.number {

@@ -3,7 +3,7 @@
 use super::MAX_BYTES;
 use proto::error_chain::Chain;
 use reqwest::{Client, header::LAST_MODIFIED};
-use rustls::{ClientConfig, RootCertStore, crypto::ring};
+use rustls::{ClientConfig, crypto::ring};
 use sha2::{Digest, Sha256};
 use std::{
     fs::File,
@@ -58,13 +58,10 @@ async fn store(url: &str, path: &Path) -> Result<String, String> {
 }
 
 fn client() -> Result<Client, String> {
-    // Plain HTTP also works on a node without CA certificates.
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
-        .with_root_certificates(roots)
+        .with_root_certificates(proto::tls::system_roots())
         .with_no_client_auth();
     Client::builder()
         .tls_backend_preconfigured(tls)

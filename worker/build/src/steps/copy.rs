@@ -4,7 +4,6 @@ use super::{Outcome, StepInput};
 use crate::{
     BuildError, Progress,
     cache::Draft,
-    error::blocking,
     files::{self, Input, LayeredTree},
     solve::{Snapshot, Solver},
     uploads::{self, Upload},
@@ -17,7 +16,7 @@ use build_core::{
     select::{Selection, select, select_exact},
     tree::{Entry, FileDigest, Tree},
 };
-use proto::wire::named_build_context::Remote;
+use proto::{blocking, wire::named_build_context::Remote};
 use sha2::{Digest, Sha256};
 use std::{
     fs::{self, File},

@@ -9,7 +9,6 @@ pub(crate) use copy::Origin;
 use crate::{
     BuildError, Progress,
     cache::{Draft, Lease},
-    error::blocking,
     files,
     solve::{Build, Snapshot, Solver},
 };
@@ -17,6 +16,7 @@ use build_core::{
     cache::{Key, RecordKind},
     plan::{Mount, Operation, Source, Stage, Step},
 };
+use proto::blocking;
 
 /// A record, and whether it was in the cache.
 type Outcome = Result<(Lease, bool), BuildError>;

@@ -3,12 +3,12 @@
 use super::run::with_output;
 use crate::{
     BuildError, Progress,
-    error::blocking,
     fetch::Fetcher,
     files,
     solve::{Build, Snapshot, report},
 };
 use build_core::{cache::Key, planner, remote};
+use proto::blocking;
 use std::fs;
 use tokio::sync::mpsc;
 use worker::BuildOutput;

@@ -7,14 +7,16 @@ use super::{
 use crate::{
     BuildError, Client, Progress,
     cache::{Draft, Lease},
-    error::blocking,
     solve::{Snapshot, Solver},
 };
 use build_core::{
     cache::{Key, RecordKind},
     plan::{Access, Mount, Run, Sharing, Source},
 };
-use proto::wire::{build_event, build_query};
+use proto::{
+    blocking,
+    wire::{build_event, build_query},
+};
 use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},

@@ -4,7 +4,7 @@ use super::{
     millis, percent,
     record::{Record, Requests, RouteKey, Usage},
 };
-use crate::{agent::Now, memory};
+use crate::agent::Now;
 use proto::model::{ServiceId, TaskId, load::RESOLUTION_MS};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -27,31 +27,19 @@ pub fn until_next_sample(unix_ms: i64) -> Duration {
 /// The counters of the machine.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Machine {
-    cpus: u64,
-    busy_ticks: u64,
-    total_ticks: u64,
-    memory_bytes: u64,
-    memory_total_bytes: u64,
+    /// The number of CPUs.
+    pub cpus: u64,
+    /// The time in which they were busy, in the unit of `total_ticks`.
+    pub busy_ticks: u64,
+    /// Their total time.
+    pub total_ticks: u64,
+    /// The memory that is not available.
+    pub memory_bytes: u64,
+    /// The total memory.
+    pub memory_total_bytes: u64,
 }
 
 impl Machine {
-    /// Parses `/proc/stat` and `/proc/meminfo`.
-    pub fn parse(stat: &str, meminfo: &str) -> Option<Self> {
-        // Guest time follows these fields, and is included in user time.
-        let fields = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace().take(8);
-        let ticks = fields.map(|field| field.parse().ok()).collect::<Option<Vec<u64>>>()?;
-        let total_ticks = ticks.iter().copied().fold(0, u64::saturating_add);
-        let (idle, io_wait) = (*ticks.get(3)?, *ticks.get(4)?);
-        let memory_total_bytes = memory::bytes(meminfo, "MemTotal")?;
-        Some(Self {
-            cpus: stat.lines().skip(1).filter(|line| line.starts_with("cpu")).count() as u64,
-            busy_ticks: total_ticks.saturating_sub(idle).saturating_sub(io_wait),
-            total_ticks,
-            memory_bytes: memory_total_bytes.saturating_sub(memory::bytes(meminfo, "MemAvailable")?),
-            memory_total_bytes,
-        })
-    }
-
     /// Returns the busy and the total ticks since an earlier sample.
     fn ticks_since(self, before: Self) -> (u64, u64) {
         let total = self.total_ticks.saturating_sub(before.total_ticks);
@@ -187,11 +175,16 @@ mod tests {
 
     /// Samples a machine with two CPUs that are 75% busy, and tasks with these CPU times.
     fn observe(meter: &mut Meter, second: u32, available_kb: u32, tasks: &[u64]) -> Option<Record> {
-        let stat = format!("cpu  {} 0 0 {} 0 0 0 0 {second} 0\ncpu0\ncpu1\nintr", second * 150, second * 50);
-        let meminfo = format!("MemTotal: 100 kB\nMemAvailable: {available_kb} kB");
+        let machine = Machine {
+            cpus: 2,
+            busy_ticks: u64::from(second) * 150,
+            total_ticks: u64::from(second) * 200,
+            memory_bytes: (100 - u64::from(available_kb)) << 10,
+            memory_total_bytes: 100 << 10,
+        };
         let task = |(id, cpu_ms)| (TaskId::from_bits(id), WEB, Usage { cpu_ms, memory_bytes: 10 });
         let sample = Sample {
-            machine: Machine::parse(&stat, &meminfo).unwrap(),
+            machine,
             tasks: (0..).zip(tasks.iter().copied()).map(task).collect(),
             ..Sample::default()
         };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use proto::error_chain::Chain;
+use proto::{blocking, error_chain::Chain};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tracing::{debug, warn};
@@ -15,8 +15,8 @@ use crate::disk::fs::FsError;
 use crate::disk::partial;
 use crate::disk::scratch::Scratch;
 use crate::rules::document::Descriptor;
+use crate::store::StoreError;
 use crate::store::core::Core;
-use crate::store::{StoreError, blocking};
 
 /// The number of retries without progress after which mirrors are skipped.
 const MIRROR_RETRIES: u32 = 2;

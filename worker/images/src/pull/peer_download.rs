@@ -1,5 +1,6 @@
 //! Downloads a blob from other nodes, with its external registry as the fallback.
 
+use proto::blocking;
 use std::sync::Arc;
 
 use futures::StreamExt;
@@ -14,7 +15,6 @@ use crate::disk::blobs::Receiver;
 use crate::disk::fs::{link_or_copy, publish_file};
 use crate::disk::scratch::Scratch;
 use crate::rules::document::Descriptor;
-use crate::store::blocking;
 use crate::store::core::Core;
 
 /// Stores a blob once its size and digest are right. `report` gets the bytes received and whether a node sends them.

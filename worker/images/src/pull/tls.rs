@@ -33,19 +33,18 @@ pub(crate) fn system_certificates() -> Vec<CertificateDer<'static>> {
 /// Builds the settings for connections to one host.
 pub(crate) fn client_config(trust: Trust, clients: Arc<ClientCertificates>) -> Result<ClientConfig, Error> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let mut roots = RootCertStore::empty();
-    let trusted = match trust {
-        Trust::Any => None,
+    let verifier: Arc<dyn ServerCertVerifier> = match trust {
+        Trust::Any => Arc::new(proto::tls::AnyCertificate),
         Trust::Only(trusted) => {
+            let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(trusted.iter().cloned());
-            Some(trusted)
+            Arc::new(Verifier { trusted, roots, algorithms: provider.signature_verification_algorithms })
         }
     };
-    let verifier = Verifier { trusted, roots, algorithms: provider.signature_verification_algorithms };
     Ok(ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
+        .with_custom_certificate_verifier(verifier)
         .with_client_cert_resolver(clients))
 }
 
@@ -53,8 +52,7 @@ pub(crate) fn client_config(trust: Trust, clients: Arc<ClientCertificates>) -> R
 /// certificate if it has `CA:TRUE`, which `openssl req -x509` sets.
 #[derive(Debug)]
 struct Verifier {
-    /// `None` accepts any certificate.
-    trusted: Option<Vec<CertificateDer<'static>>>,
+    trusted: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -68,9 +66,8 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Some(trusted) = &self.trusted else { return Ok(ServerCertVerified::assertion()) };
         let parsed = ParsedCertificate::try_from(leaf)?;
-        if trusted.iter().any(|known| known.as_ref() == leaf.as_ref()) {
+        if self.trusted.iter().any(|known| known.as_ref() == leaf.as_ref()) {
             check_validity_and_purpose(leaf, now)?;
         } else {
             let algorithms = self.algorithms.all;
@@ -90,11 +87,7 @@ impl ServerCertVerifier for Verifier {
         leaf: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match self.trusted {
-            Some(_) => verify_tls12_signature(message, leaf, signature, &self.algorithms),
-            // A signature by an unverified key proves nothing, and webpki cannot parse every certificate.
-            None => Ok(HandshakeSignatureValid::assertion()),
-        }
+        verify_tls12_signature(message, leaf, signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -103,10 +96,7 @@ impl ServerCertVerifier for Verifier {
         leaf: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match self.trusted {
-            Some(_) => verify_tls13_signature(message, leaf, signature, &self.algorithms),
-            None => Ok(HandshakeSignatureValid::assertion()),
-        }
+        verify_tls13_signature(message, leaf, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

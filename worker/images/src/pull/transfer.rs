@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
-use proto::image_reference::CLUSTER_REGISTRY;
+use proto::{blocking, image_reference::CLUSTER_REGISTRY};
 use tracing::info;
 
 use super::download::download;
@@ -21,9 +21,9 @@ use crate::rules::layout;
 use crate::rules::platform::Platform;
 use crate::rules::recipe::{Part, Recipe};
 use crate::rules::reference::Reference;
+use crate::store::StoreError;
 use crate::store::core::Core;
 use crate::store::image::Image;
-use crate::store::{StoreError, blocking};
 use crate::unpack::limits::Surplus;
 
 /// How many layers come in at once: enough to fill a line, few enough not to annoy a registry.

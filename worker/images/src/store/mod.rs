@@ -13,6 +13,7 @@ pub mod sharing;
 pub mod staging;
 pub(crate) mod usage;
 
+use proto::blocking;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -307,18 +308,5 @@ impl ImageStore {
     {
         let core = self.core.clone();
         blocking(move || work(&core)).await
-    }
-}
-
-/// Runs work on disk on a thread that may block.
-pub(crate) async fn blocking<T, E>(work: impl FnOnce() -> Result<T, E> + Send + 'static) -> Result<T, E>
-where
-    T: Send + 'static,
-    E: From<StoreError> + Send + 'static,
-{
-    match tokio::task::spawn_blocking(work).await {
-        Ok(done) => done,
-        Err(failed) if failed.is_panic() => std::panic::resume_unwind(failed.into_panic()),
-        Err(_) => Err(StoreError::ShuttingDown.into()),
     }
 }

@@ -12,11 +12,13 @@ mod tags;
 pub use binary::ResticBinary;
 pub use error::ResticError;
 
-use crate::blocking::blocking;
 use diagnostics::LiveSource;
 use nix::unistd::{gethostname, syncfs};
 use process::{Invocation, LOCK_HOST, Output, Stdout};
-use proto::wire::{BackupMode, BackupTarget, ResticSnapshot, VolumeStepEvent, VolumeStepResult};
+use proto::{
+    blocking,
+    wire::{BackupMode, BackupTarget, ResticSnapshot, VolumeStepEvent, VolumeStepResult},
+};
 use serde::Deserialize;
 use std::{
     fs::{self, File},

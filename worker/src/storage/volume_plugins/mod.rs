@@ -16,10 +16,9 @@ mod record_lock;
 
 pub(crate) use finding::FindError;
 
-use crate::blocking::blocking;
 use client::Address;
 use finding::Folders;
-use proto::{aligned_timer::nap, model::VolumePlugin};
+use proto::{aligned_timer::nap, blocking, model::VolumePlugin};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::{

@@ -30,7 +30,6 @@ pub mod start_failure;
 mod tests;
 pub mod update;
 pub mod usage;
-pub mod websocket;
 
 /// What runs in each container.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ mod unpack;
 
 pub use pack::pack;
 pub use root::Root;
-pub use unpack::unpack;
+pub use unpack::{Content, unpack};
 
 use std::{
     fs,

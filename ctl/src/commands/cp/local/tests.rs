@@ -23,7 +23,7 @@ fn extract(into: &Path, entries: &[(EntryType, &str, &str)]) -> Result<(), Files
         header.set_cksum();
         archive.append(&header, io::empty()).unwrap();
     }
-    unpack(&Root::open(into)?, false, archive.into_inner().unwrap().as_slice())
+    unpack(&Root::open(into)?, Content::Copy { keep_owners: false }, archive.into_inner().unwrap().as_slice())
 }
 
 #[test]
@@ -43,7 +43,8 @@ fn a_tree_keeps_its_content_links_and_modes_and_setuid_only_with_its_owners() {
     for (name, keep_owners, mode) in [("copy", false, 0o750), (".", true, 0o4750)] {
         let (destination, mut archive) = (tempdir().unwrap(), Vec::new());
         pack(source.path(), Path::new(name), keep_owners, &mut archive).unwrap();
-        unpack(&Root::open(destination.path()).unwrap(), keep_owners, archive.as_slice()).unwrap();
+        unpack(&Root::open(destination.path()).unwrap(), Content::Copy { keep_owners }, archive.as_slice())
+            .unwrap();
         let copy = destination.path().join(name);
         assert_eq!(fs::read_to_string(copy.join(&file)).unwrap(), "content");
         assert_eq!(copy.join(&file).metadata().unwrap().mode() & 0o7777, mode);

@@ -21,9 +21,18 @@ use std::{
 };
 use tar::{Archive, Entry, EntryType, Header};
 
+/// The origin of an archive.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Content {
+    /// A container's files, directories and links.
+    Copy { keep_owners: bool },
+    /// The result of a build, which may also have FIFOs and devices.
+    BuildOutput,
+}
+
 /// Extracts an archive. Files replace files, and directories are merged.
-pub fn unpack(root: &Root, keep_owners: bool, from: impl Read) -> Result<(), FilesError> {
-    let mut unpacker = Unpacker { root, keep_owners, unfinished: Vec::new() };
+pub fn unpack(root: &Root, content: Content, from: impl Read) -> Result<(), FilesError> {
+    let mut unpacker = Unpacker { root, content, unfinished: Vec::new() };
     let mut archive = Archive::new(from);
     for entry in archive.entries().map_err(FilesError::Archive)? {
         unpacker.extract(entry.map_err(FilesError::Archive)?)?;
@@ -35,7 +44,7 @@ pub fn unpack(root: &Root, keep_owners: bool, from: impl Read) -> Result<(), Fil
 
 struct Unpacker<'a> {
     root: &'a Root,
-    keep_owners: bool,
+    content: Content,
     /// The new directories that are being filled, outermost first. Their final mode may forbid writing.
     unfinished: Vec<(PathBuf, Attributes)>,
 }
@@ -46,10 +55,18 @@ impl Unpacker<'_> {
         // The destination keeps its own attributes.
         let Some((parent, name)) = path.parent().zip(path.file_name()) else { return Ok(()) };
         let kind = entry.header().entry_type();
-        if !matches!(kind, EntryType::Regular | EntryType::Directory | EntryType::Symlink | EntryType::Link) {
+        let is_node = self.content == Content::BuildOutput
+            && matches!(kind, EntryType::Fifo | EntryType::Char | EntryType::Block);
+        if !is_node
+            && !matches!(
+                kind,
+                EntryType::Regular | EntryType::Directory | EntryType::Symlink | EntryType::Link
+            )
+        {
             return Err(FilesError::Unsupported(path));
         }
-        let attributes = Attributes::of(entry.header(), self.keep_owners).map_err(FilesError::Archive)?;
+        let keep_owners = self.content == Content::Copy { keep_owners: true };
+        let attributes = Attributes::of(entry.header(), keep_owners).map_err(FilesError::Archive)?;
         let target = entry.link_name().map_err(FilesError::Archive)?.unwrap_or_default().into_owned();
         self.finish_directories(&path)?;
         let parent = self.root.create_directories(parent).map_err(FilesError::write(parent))?;
@@ -63,7 +80,7 @@ impl Unpacker<'_> {
             Ok(_) if kind.is_dir() => return Err(FilesError::OverFile(path)),
             Ok(FileType::Directory) => return Err(FilesError::OverDirectory(path)),
             // Writing in place would change the target of a link, which may be outside.
-            Ok(FileType::RegularFile | FileType::Symlink) => {
+            Ok(old) if is_node || matches!(old, FileType::RegularFile | FileType::Symlink) => {
                 unlinkat(&parent, name, AtFlags::empty()).map_err(FilesError::write(&path))?;
             }
             Ok(_) => return Err(FilesError::Unsupported(path)),
@@ -75,6 +92,7 @@ impl Unpacker<'_> {
             }
             EntryType::Symlink => create_symlink(&parent, name, &target, &attributes),
             EntryType::Link => self.create_hard_link(&parent, name, &relative(&target)?),
+            _ if is_node => create_node(&parent, name, entry.header()),
             _ => create_file(&parent, name, &mut entry, &attributes),
         };
         created.map_err(FilesError::write(&path))
@@ -113,6 +131,27 @@ fn create_symlink(parent: &OwnedFd, name: &OsStr, target: &Path, attributes: &At
         )?;
     }
     Ok(())
+}
+
+/// Creates a device or a FIFO.
+#[cfg(target_os = "linux")]
+fn create_node(parent: &OwnedFd, name: &OsStr, header: &Header) -> io::Result<()> {
+    use rustix::fs::{chmodat, makedev, mknodat};
+    let kind = match header.entry_type() {
+        EntryType::Char => FileType::CharacterDevice,
+        EntryType::Block => FileType::BlockDevice,
+        _ => FileType::Fifo,
+    };
+    let device = makedev(header.device_major()?.unwrap_or(0), header.device_minor()?.unwrap_or(0));
+    mknodat(parent, name, kind, Mode::empty(), device).map_err(|error| {
+        io::Error::other(format!("cannot create the device or FIFO: {error}; use type=tar"))
+    })?;
+    Ok(chmodat(parent, name, Mode::from_raw_mode(header.mode()? & 0o777), AtFlags::empty())?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn create_node(_: &OwnedFd, _: &OsStr, _: &Header) -> io::Result<()> {
+    Err(io::Error::other("cannot create a device or FIFO on this system: use type=tar"))
 }
 
 fn create_file(
