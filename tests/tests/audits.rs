@@ -7,6 +7,8 @@ mod build_time;
 mod layers;
 #[path = "audits/levels.rs"]
 mod levels;
+#[path = "audits/manual.rs"]
+mod manual;
 #[path = "audits/released.rs"]
 mod released;
 #[path = "audits/spec_fields.rs"]

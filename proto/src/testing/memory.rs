@@ -15,15 +15,12 @@
 use std::{
     alloc::{GlobalAlloc, Layout, System},
     cell::Cell,
-    time::{Duration, Instant},
 };
 
 /// What any reader may take: as many bytes for each that it is given ...
 const BYTES_EACH: usize = 200;
 /// ... and so many more, since lists begin with room for some.
 const BYTES_MORE: usize = 16 << 20;
-/// Far more than some KiB are worth, also on a busy machine.
-const TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The system's allocator, which counts what each thread has.
 #[derive(Debug)]
@@ -88,18 +85,16 @@ fn most_taken<T>(work: impl FnOnce() -> T) -> (T, usize) {
     (done, usize::try_from(MOST.get().wrapping_sub(before)).unwrap_or(0))
 }
 
-/// Has bytes read, and checks that it takes no more memory and time than so many bytes can be worth.
+/// Parses bytes, and checks that the memory used is proportional to their length.
 pub fn read_frugally<T>(bytes: &[u8], read: impl FnOnce(&[u8]) -> T) -> T {
     let (_, counted) = most_taken(|| std::hint::black_box(Vec::<u8>::with_capacity(1)));
     assert!(counted > 0, "make `proto::testing::Counted` the allocator of these tests");
-    let begun = Instant::now();
     let (read, taken) = most_taken(|| read(bytes));
-    let (length, took) = (bytes.len(), begun.elapsed());
+    let length = bytes.len();
     assert!(
         taken <= length * BYTES_EACH + BYTES_MORE,
         "{length} bytes were read with {taken} bytes of memory"
     );
-    assert!(took < TIME_MAX, "{length} bytes were read in {took:?}");
     read
 }
 

@@ -1,15 +1,8 @@
-//! Files that are small and mean a lot: time and memory stay bounded, and the reader says what is too much.
+//! Files that are small and mean a lot: the reader rejects them. Quadratic work would exceed the test runner's timeout.
 
 use compose::{Files, Report, Source};
 use proptest::prelude::*;
-use std::{
-    collections::BTreeMap,
-    io,
-    time::{Duration, Instant},
-};
-
-/// Longer than any of these takes, also without optimisation on a busy machine; what grows with the square takes minutes.
-const LONGEST: Duration = Duration::from_secs(20);
+use std::{collections::BTreeMap, io};
 
 struct Given<'a>(BTreeMap<String, String>, &'a dyn Fn(&str) -> Option<String>);
 
@@ -35,10 +28,7 @@ fn errors(files: &[(&str, String)], made_up: &dyn Fn(&str) -> Option<String>) ->
         variable: &|_| None,
         keeps_variables: false,
     };
-    let begin = Instant::now();
     compose::read(&source, &["*".to_owned()], &report);
-    let took = begin.elapsed();
-    assert!(took < LONGEST, "it took {took:?}");
     report.errors().iter().map(ToString::to_string).collect()
 }
 

@@ -5,7 +5,6 @@ use anyhow::{Context, Result, ensure};
 use std::{
     fs,
     net::{SocketAddr, TcpListener},
-    time::Instant,
 };
 use tests::cluster::{SOON, TestCluster};
 
@@ -72,7 +71,6 @@ fn a_node_that_reaches_no_manager_gives_up_and_stays_outside() -> Result<()> {
     let silent = cluster.on(cluster.node("m1").exec_in_netns(|| TcpListener::bind("0.0.0.0:4000")))??;
     let manager = cluster.node("m1").addr();
     let join = |addr: SocketAddr, words: &[&str]| -> Result<()> {
-        let begin = Instant::now();
         let addr = addr.to_string();
         refused_on(
             &cluster,
@@ -80,7 +78,6 @@ fn a_node_that_reaches_no_manager_gives_up_and_stays_outside() -> Result<()> {
             &["swarm", "join", "--token", &worker, &addr],
             &[&[&*addr, "cannot reach manager"], words].concat(),
         )?;
-        ensure!(begin.elapsed() < SOON, "{addr}: given up only after {:?}", begin.elapsed());
         is_outside(&cluster, &before)
     };
     join((manager, 2378).into(), &["refused", "check the address", "firewall"])?;

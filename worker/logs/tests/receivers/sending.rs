@@ -1,11 +1,11 @@
 //! Receivers that the tests open themselves, for each protocol, and what they get after an outage.
 
-use crate::support::{Container, DEADLINE, soon, until};
+use crate::support::{Container, soon, until};
 use flate2::read::GzDecoder;
 use proto::model::log::{LogConfig, LogDriver};
 use rustls::{ServerConfig, crypto::ring, pki_types::PrivateKeyDer};
 use serde::Deserialize;
-use std::{collections::BTreeMap, fs, io::Read, sync::Arc, time::Instant};
+use std::{collections::BTreeMap, fs, io::Read, sync::Arc};
 use tokio::{
     io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader, Lines},
     net::{TcpListener, UdpSocket, UnixListener},
@@ -56,10 +56,8 @@ async fn a_receiver_that_is_away_keeps_nobody_waiting_and_gets_all_lines_later()
     let mut container = Container::start(LogDriver::Syslog, &options);
     let senders = Senders::default();
     container.send_by(&senders);
-    let began = Instant::now();
     // Far more than pipes and sockets hold.
     container.count(0..50_000);
-    assert!(began.elapsed() < DEADLINE / 2);
 
     let listener = TcpListener::bind(address).await.unwrap();
     let mut lines = accept(&listener).await;

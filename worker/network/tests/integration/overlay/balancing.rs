@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpStream, UdpSocket};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use socket2::{Domain, Socket, Type};
 use worker_network::Namespace;
@@ -260,14 +260,21 @@ pub(super) async fn say_number(member: &Member) {
     });
 }
 
-/// Connects again and again from one port, and sees that one of these containers answers at once each time.
+/// Returns how many SYN segments a namespace has sent again.
+async fn syn_retransmissions(namespace: &Namespace) -> String {
+    let table =
+        namespace.run(|| std::fs::read_to_string("/proc/thread-self/net/netstat")).await.unwrap().unwrap();
+    let mut rows = table.lines().map(str::split_whitespace);
+    let mut counters = rows.next().unwrap().zip(rows.next().unwrap());
+    counters.find(|(name, _)| *name == "TCPSynRetrans").unwrap().1.to_owned()
+}
+
+/// Connects repeatedly from one port, and checks that one of these containers answers the first SYN each time.
 pub(super) async fn use_port_again(from: &Namespace, to: SocketAddr, serving: [&Member; 2]) {
+    let before = syn_retransmissions(from).await;
     for _ in 0..50 {
-        let begun = Instant::now();
         let mut stream = connect_from(from, 4242, to).await.unwrap();
-        let took = begun.elapsed();
-        // A first segment that is dropped is sent again after a second.
-        assert!(took < Duration::from_secs(1), "{to}: {took:?}");
+        assert_eq!(syn_retransmissions(from).await, before, "{to}: a SYN was dropped");
         let mut said = Vec::new();
         stream.read_to_end(&mut said).unwrap();
         assert!(serving.iter().any(|member| said == member.number.to_be_bytes()), "{to}: {said:?}");
