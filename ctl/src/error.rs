@@ -21,19 +21,18 @@ use crate::{
     output::{network_check::NetworksDiffer, template::FormatError},
     printer::OutputError,
 };
+use deployment::error::{ComposeErrors, DeployError, explain};
 use docker_core::names::NameError;
-use proto::{
-    error_chain::full_chain,
-    error_detail::StatusExt,
-    model::Problems,
-    wire::{ErrorReason, InfoResponse},
-};
-use std::{error::Error, fmt, io, path::PathBuf};
+use proto::{error_chain::full_chain, model::Problems, wire::InfoResponse};
+use std::{fmt, io, path::PathBuf};
 use tonic::{Code, Status};
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
+    /// A deployment failed before it was applied.
+    #[error(transparent)]
+    Deploy(DeployError),
     /// The options are wrong; nothing was sent.
     #[error("{}", all_problems(.0))]
     Options(Problems),
@@ -167,15 +166,6 @@ pub enum CliError {
     /// Compose files are wrong; nothing was sent.
     #[error(transparent)]
     Compose(#[from] ComposeErrors),
-    /// No Compose file is named, and none is where one would be.
-    #[error("no compose.yaml or docker-compose.yml found in {folder}: specify the file with -c FILE")]
-    NoComposeFile {
-        /// The folder.
-        folder: String,
-    },
-    /// The operator as whom a run deploys lacks a permission.
-    #[error("{}\nto deploy with more permissions, an admin can repeat 'shoal stack follow' with --user NAME", .0.report())]
-    RunDenied(Box<CliError>),
     /// Nobody knows whether a deployment would change something.
     #[error(transparent)]
     NotCompared(Box<CliError>),
@@ -326,18 +316,13 @@ impl fmt::Display for StackNotConverged {
     }
 }
 
-/// Everything that is wrong with Compose files.
-#[derive(Debug, thiserror::Error)]
-pub struct ComposeErrors(pub Vec<compose::Finding>);
-
-impl fmt::Display for ComposeErrors {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.as_slice() {
-            [one] => write!(f, "{one}"),
-            all => {
-                write!(f, "the Compose files have {} errors:", all.len())?;
-                all.iter().try_for_each(|finding| write!(f, "\n  {finding}"))
-            }
+impl From<DeployError> for CliError {
+    fn from(error: DeployError) -> Self {
+        match error {
+            DeployError::Compose(errors) => errors.into(),
+            DeployError::Request(problems) => problems.into(),
+            DeployError::Cluster(status) => CliError::cluster(status),
+            error => CliError::Deploy(error),
         }
     }
 }
@@ -367,7 +352,7 @@ impl CliError {
             CliError::Options(_)
             | CliError::Format(_)
             | CliError::Compose(_)
-            | CliError::NoComposeFile { .. }
+            | CliError::Deploy(DeployError::NoComposeFile { .. })
             | CliError::NotCompared(_)
             | CliError::Elsewhere(_)
             | CliError::Connect(ConnectError::Host(_)) => 2,
@@ -454,34 +439,11 @@ fn explained(statuses: &[Status]) -> String {
     statuses.iter().map(explain).collect::<Vec<_>>().join("\n")
 }
 
-/// Formats a status, with a hint that depends on its code and reason.
-fn explain(status: &Status) -> String {
-    let message = status.message().trim();
-    let broken = status.source().is_some_and(|source| source.is::<tonic::transport::Error>());
-    match status.code() {
-        _ if broken => "the daemon closed the connection: see 'journalctl -u shoal' and try again".into(),
-        Code::InvalidArgument if message.contains('\n') => {
-            let lines: String = message.lines().map(|line| format!("\n  {line}")).collect();
-            format!("the managers rejected the request:{lines}")
-        }
-        // A leader that loses its quorum steps down, and reports a leader change.
-        Code::Unavailable
-            if matches!(status.reason(), ErrorReason::NoLeader | ErrorReason::LeaderChanging) =>
-        {
-            format!("{message} (the cluster needs quorum: more than half of its managers must be online)")
-        }
-        Code::Unimplemented => {
-            format!("the daemon does not support this RPC and may be older than this client: {message}")
-        }
-        _ if message.is_empty() => status.code().description().to_owned(),
-        _ => message.to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use proto::wire::{ManagerAddr, Role};
+    use proto::{error_detail::StatusExt, wire::ErrorReason};
 
     fn info(state: &str, role: Role) -> InfoResponse {
         let managers = vec![ManagerAddr { addr: "10.0.0.1:2377".into(), ..Default::default() }];

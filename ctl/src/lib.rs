@@ -26,7 +26,6 @@ pub mod output;
 pub mod parse;
 pub mod printer;
 pub mod spec;
-pub mod stack;
 mod terminal;
 pub mod token_login;
 mod unoptimized;

@@ -9,6 +9,7 @@ pub mod aligned_timer;
 pub mod backoff;
 mod blocking;
 pub mod byte_size;
+pub mod client;
 pub mod container_id;
 pub mod content_digest;
 pub mod convert;

@@ -53,7 +53,6 @@ pub use machine::hostname;
 pub use manager::recovery::{autolock, backup};
 pub use metrics::metrics_addr;
 pub use run::{DaemonError, run};
-pub use sources::{TextDeployer, TextDeployment};
 pub use worker::replicated_volumes;
 pub use worker::{
     AddressPool, ContainerDefaults, DEVICE_FOLDERS, DiskMarks, DnsDefaults, Ipv4Subnet, Nameserver, Remapping,

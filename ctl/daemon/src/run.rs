@@ -17,7 +17,7 @@ use crate::{
     node::{Node, NodeError, Parts, Services},
     registry::{self, server::ListenError},
     replication,
-    sources::{self, TextDeployer, service::SourcesService},
+    sources::{self, service::SourcesService},
     systemd,
     volume_agent::VolumeAgent,
 };
@@ -105,21 +105,18 @@ pub enum DaemonError {
     Serve(#[source] tonic::transport::Error),
 }
 
-/// Runs a daemon until `stop` is done. Its containers keep running. `handler` serves the hosted dashboard, and `deployer`
-/// applies stored Compose files.
+/// Runs a daemon until `stop` is done. Its containers keep running. `handler` serves the hosted dashboard.
 pub fn run(
     config: DaemonConfig,
     handler: DashboardHandler,
-    deployer: TextDeployer,
     stop: LocalBoxFuture<'_, ()>,
 ) -> LocalBoxFuture<'_, Result<(), DaemonError>> {
-    Box::pin(run_until(config, handler, deployer, stop))
+    Box::pin(run_until(config, handler, stop))
 }
 
 async fn run_until(
     config: DaemonConfig,
     handler: DashboardHandler,
-    deployer: TextDeployer,
     stop: LocalBoxFuture<'_, ()>,
 ) -> Result<(), DaemonError> {
     aligned_timer::together();
@@ -159,7 +156,7 @@ async fn run_until(
     let ((registry, to_registry), (dashboard, to_dashboard)) = (mpsc::channel(1), mpsc::channel(1));
     let volume_agent = VolumeAgent::new(&config.data_dir);
     let volume_sweeper = tokio::spawn(volume_agent.clone().sweep());
-    let sources = sources::Shared::new(deployer);
+    let sources = sources::Shared::new();
     let services = NodeServices { dashboard: handler.clone(), sources: sources.clone(), volume_agent };
     let node = Node::new(config.clone(), Arc::new(services))
         .with_api_listeners(tcp_addresses(&docker_listeners, others), metrics_addr)

@@ -13,6 +13,7 @@ mod notices;
 mod observe;
 mod observed;
 mod problem;
+pub mod quote;
 mod status;
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,7 @@
 //! Arguments of `shoal stack`, which deploys and removes the resources of Compose files as a unit.
 
+pub use deployment::project::RunInput;
+
 use super::{
     list::{ListArgs, TaskListArgs, filter_keys},
     service::{LogsArgs, WaitArgs},
@@ -8,8 +10,7 @@ use super::{
 };
 use crate::builds::ProgressMode;
 use clap::{Args, Subcommand};
-use proto::model::variables::Variables;
-use std::{path::PathBuf, sync::Arc};
+use std::sync::Arc;
 
 /// Subcommands.
 #[derive(Debug, Subcommand)]
@@ -88,17 +89,6 @@ pub struct ProjectArgs {
     /// Set in a run of a followed stack.
     #[arg(skip)]
     pub run: Option<Arc<RunInput>>,
-}
-
-/// What a run gets from the leader, in place of the environment and of `git`.
-#[derive(Debug)]
-pub struct RunInput {
-    /// The commit of the checkout.
-    pub commit: String,
-    /// The stack's variables.
-    pub variables: Variables,
-    /// The absolute paths of all files of the checkout.
-    pub tracked: Vec<PathBuf>,
 }
 
 /// Options that select the services to build.
@@ -327,4 +317,18 @@ pub struct RmArgs {
     /// Stack names or IDs
     #[arg(required = true, value_name = "STACK")]
     pub stacks: Vec<String>,
+}
+
+impl ProjectArgs {
+    /// Returns the files and profiles that the options select.
+    pub fn selection(&self) -> deployment::project::Selection<'_> {
+        let Self { files, env_files, profiles, project_directory, run } = self;
+        deployment::project::Selection {
+            files,
+            env_files,
+            profiles,
+            directory: project_directory.as_deref(),
+            run: run.clone(),
+        }
+    }
 }

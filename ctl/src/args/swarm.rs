@@ -91,7 +91,7 @@ pub struct ClusterArgs {
     /// Let containers connect to their own node's LAN addresses [default: true]
     ///
     /// Loopback and link-local addresses and the daemon's own ports stay closed. A change applies to running
-    /// containers. In a cluster created before feature level 8, the setting is false until you enable it.
+    /// containers. In a cluster that 0.1 created, the setting is false until you enable it.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     #[arg(hide_possible_values = true, value_name = "BOOL")]
     pub node_access: Option<bool>,
@@ -218,8 +218,8 @@ pub struct UpdateArgs {
 #[derive(Debug, Args)]
 #[command(
     after_help = "The command checks every node and creates a backup first. It upgrades the workers, the followers and \
-                        then the leader, and stops at the first failure; run it again to continue. Until --finalize, new \
-                        features stay off, and running it with the previous packages rolls the upgrade back."
+                        then the leader, and stops at the first failure; run it again to continue. Until --finalize, \
+                        running it with the previous packages rolls the upgrade back."
 )]
 pub struct UpgradeArgs {
     /// Directory with the packages and SHA256SUMS of a release

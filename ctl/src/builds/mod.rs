@@ -7,6 +7,7 @@ mod prepare;
 mod provider;
 mod ssh;
 
+pub use deployment::build_input::{BuildInput, DockerfileSource, SecretSource};
 pub use error::BuildError;
 pub(crate) use error::counted;
 pub use output::Output;
@@ -14,13 +15,11 @@ pub use output::Output;
 use crate::{commands::Session, error::CliError, output::build_progress::diagnostics};
 use display::Display;
 use futures::{StreamExt, future::try_join_all, stream::select_all};
-use proto::blocking;
-use proto::wire::{BuildOptions, BuildResult};
+use proto::{blocking, wire::BuildResult};
 use provider::LocalProvider;
-use std::{collections::BTreeMap, fs::File, io, path::PathBuf, pin::pin, sync::Arc, time::Duration};
+use std::{fs::File, pin::pin, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
-    task,
     time::{Instant, MissedTickBehavior, interval_at},
 };
 use tokio_stream::wrappers::ReceiverStream;
@@ -29,48 +28,6 @@ use tokio_stream::wrappers::ReceiverStream;
 const QUEUED_EVENTS: usize = 64;
 /// The time between updates of the display.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
-
-/// The inputs of one build. Relative paths start at the working directory.
-#[derive(Default)]
-pub struct BuildInput {
-    /// The options, without the Dockerfile and the contexts. The caller sets `on_cluster`.
-    pub options: BuildOptions,
-    /// A directory, a URL, or `-` for standard input.
-    pub context: String,
-    /// The Dockerfile.
-    pub dockerfile: DockerfileSource,
-    /// The named contexts: a directory, a URL or `docker-image://REFERENCE` by name.
-    pub contexts: BTreeMap<String, String>,
-    /// The secrets by ID.
-    pub secrets: BTreeMap<String, SecretSource>,
-    /// An agent's socket, or private keys, by ID. Empty for `$SSH_AUTH_SOCK`.
-    pub ssh: BTreeMap<String, Vec<PathBuf>>,
-}
-
-/// The location of a Dockerfile.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum DockerfileSource {
-    /// `Dockerfile` in the context.
-    #[default]
-    Default,
-    /// A path from the working directory, or inside a context that is a URL or an archive.
-    Path(PathBuf),
-    /// The content.
-    Inline(String),
-    /// Standard input.
-    Stdin,
-}
-
-/// The location of a secret's value.
-#[derive(Clone, PartialEq, Eq)]
-pub enum SecretSource {
-    /// A file.
-    File(PathBuf),
-    /// An environment variable.
-    Env(String),
-    /// The value itself.
-    Value(Vec<u8>),
-}
 
 /// The style of progress output, which goes to standard error.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]

@@ -137,7 +137,7 @@ pub fn start((config, logged): (DaemonConfig, EnvFilter), notes: &[String]) -> R
                 _ = interrupt.recv() => {}
             }
         };
-        ::daemon::run(config, dashboard::handler(), super::stack::text_deployer(), Box::pin(stop)).await.map_err(CliError::Daemon)
+        ::daemon::run(config, dashboard::handler(),  Box::pin(stop)).await.map_err(CliError::Daemon)
     })
 }
 

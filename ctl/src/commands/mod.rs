@@ -80,7 +80,7 @@ pub struct Session {
 impl Session {
     /// Connects to the daemon.
     pub async fn client(&self) -> Result<Client, ConnectError> {
-        Client::connect(&self.host).await
+        crate::client::connect(&self.host).await
     }
 
     /// Whether the program runs under the name `docker`, which selects Docker's defaults where they differ.

@@ -6,7 +6,7 @@ use super::{
     exec::ExecFailed,
     resolve_target,
 };
-use crate::{args::port_forward::PortForwardArgs, client::Client, error::CliError, host::Host};
+use crate::{args::port_forward::PortForwardArgs, error::CliError, host::Host};
 use docker_core::container::names::runs;
 use proto::{
     model::Problems,
@@ -118,7 +118,7 @@ impl ForwardTarget {
     /// Carries what both sides say, until both have said all.
     async fn carry(&self, connection: TcpStream) -> Result<(), CliError> {
         // One of its own: a slow connection holds up no other, and a daemon that was started anew is found.
-        let client = Client::connect(&self.host).await?;
+        let client = crate::client::connect(&self.host).await?;
         let wanted = Action::Forward(ForwardRequest { port: self.port.get().into() });
         let ContainerStream { inputs, mut outputs, .. } = open(&client, &self.target, wanted).await?;
         let (mut said, mut hears) = connection.into_split();

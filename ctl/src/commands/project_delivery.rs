@@ -2,12 +2,8 @@
 //! not show it.
 
 use super::{Session, retry::until_over};
-use crate::{
-    client::Client,
-    error::CliError,
-    output::quote,
-    stack::{NAMESPACE, project_files::undelivered},
-};
+use crate::{client::Client, error::CliError, output::quote};
+use deployment::convert::{NAMESPACE, project_files::undelivered};
 use proto::{
     model::sent_paths::{SENT_LABEL, SentPaths, parse},
     wire::{InspectProjectRequest, ListServicesRequest, Service, ServiceSpec},

@@ -4,7 +4,7 @@ pub use health::encryption::summary;
 use health::encryption::{STAGES, obstacles, stage, tunnel};
 use proto::{
     model::data_path::WIREGUARD_PORT,
-    wire::{DataPathSpec, EncryptionStage, EncryptionStatus, NetworkSpec},
+    wire::{DataPathSpec, EncryptionStage, EncryptionStatus},
 };
 
 /// The notice after `swarm update --encrypt=false`.
@@ -83,13 +83,6 @@ pub fn port_notice(spec: &DataPathSpec) -> String {
     )
 }
 
-/// Returns a warning for an overlay network that asks for a larger MTU than the tunnels leave.
-pub fn mtu_warning(network: &NetworkSpec, status: &EncryptionStatus) -> Option<String> {
-    let is_overlay = ["", "overlay"].contains(&network.driver.as_str());
-    let mtu = network.mtu.filter(|mtu| is_overlay && status.mtu > 0 && *mtu > status.mtu)?;
-    Some(format!("network {} asks for an MTU of {mtu}, but encryption leaves {}", network.name, status.mtu))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -117,15 +110,6 @@ mod tests {
         assert!(!is_complete(&status(Connecting, &[])));
         let rotating = EncryptionStatus { stale_keys: 2, ..status(On, &[]) };
         assert_eq!(Progress::new(false).lines(&rotating), ["replacing keys, 2 left"]);
-    }
-
-    #[test]
-    fn only_an_overlay_that_does_not_fit_gets_a_warning() {
-        let warns = |driver: &str, mtu| {
-            let network = NetworkSpec { driver: driver.into(), mtu: Some(mtu), ..Default::default() };
-            mtu_warning(&network, &status(On, &[])).is_some()
-        };
-        assert!(warns("", 1391) && !warns("", 1390) && !warns("macvlan", 1500));
     }
 
     #[test]

@@ -39,9 +39,7 @@ pub mod ports;
 pub mod pretty;
 pub mod progress;
 pub mod pull;
-pub mod quote;
 pub mod registries;
-pub mod release_order;
 pub mod releases;
 pub mod replication;
 pub mod root_rotation;
@@ -50,13 +48,11 @@ pub mod routes;
 pub mod screen;
 pub mod services;
 pub mod sizes;
-pub mod stack_changes;
 pub mod stack_progress;
 pub mod stack_snapshots;
 pub mod stack_source;
 pub mod stack_verdict;
 pub mod stacks;
-pub mod start_first;
 pub mod stats;
 pub mod table;
 pub mod tasks;
@@ -66,6 +62,9 @@ pub mod users;
 pub mod volume_operations;
 pub mod volume_snapshots;
 pub mod volumes;
+
+pub use deployment::output::{stack_changes, start_first};
+pub use health::quote;
 
 #[cfg(test)]
 pub(crate) mod fixtures;

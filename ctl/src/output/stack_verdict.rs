@@ -2,9 +2,10 @@
 
 use super::{
     progress::{Failure, Outcome},
-    release_order, releases,
+    releases,
     stack_progress::Part,
 };
+use deployment::output::release_order;
 use proto::wire::{Release, StackSpec, release::State};
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
 //! What a service is connected to, from `--network`, `--network-add` and `--network-rm`.
 
+pub use deployment::spec::attachments::MODE_CONFLICT;
+
 use super::{each, lists};
 use crate::{
     args::service::UpdateArgs,
@@ -13,8 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const ADD: &str = "--network-add";
 const REMOVE: &str = "--network-rm";
-/// The error for a network mode in a list of several networks.
-pub const MODE_CONFLICT: &str = "bridge, host and none cannot be combined with other networks: specify one of them, or only cluster networks";
 
 /// The ids of networks by what a person called them: stored specs have ids.
 pub type NetworkIds = BTreeMap<String, String>;

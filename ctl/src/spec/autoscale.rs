@@ -1,13 +1,15 @@
 //! What the number of a service's tasks follows, from options, and from the one line that `--autoscale` takes.
 
+pub use deployment::spec::autoscale::{new, percent, target_value};
+
 use super::{autoscale_schedules, scaling_steps};
 use crate::{
     args::service::AutoscaleOptions,
-    parse::{csv, duration, number},
+    parse::{csv, duration},
 };
 use proto::{
     model::Problems,
-    wire::{Autoscale, MetricQuery, ScalingPace, ServiceSpec},
+    wire::{MetricQuery, ScalingPace, ServiceSpec},
 };
 use std::fmt::Display;
 
@@ -118,11 +120,6 @@ pub fn apply(
     set(problems, &option("target"), &options.target, target_value, |read| query.target = read);
 }
 
-/// Returns the default settings.
-pub(crate) fn new() -> Autoscale {
-    Autoscale { min: 1, ..Default::default() }
-}
-
 fn set<T, E: Display>(
     problems: &mut Problems,
     option: &str,
@@ -135,19 +132,10 @@ fn set<T, E: Display>(
     }
 }
 
-/// Parses an integer with an optional `%`.
-pub fn percent(text: &str) -> Result<u32, number::NumberError> {
-    number::count(text.strip_suffix('%').unwrap_or(text))
-}
-
-/// Parses the target value of a metric.
-pub fn target_value(text: &str) -> Result<f64, String> {
-    text.parse().map_err(|_| format!("invalid number `{text}`: expected a value such as 100 or 0.5"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::wire::Autoscale;
     use proto::wire::ScalingStep;
 
     fn applied(lines: &[&str]) -> Result<Option<Autoscale>, String> {

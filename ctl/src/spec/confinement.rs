@@ -1,5 +1,7 @@
 //! How closely containers are confined, from the options that say so.
 
+pub use deployment::spec::confinement::{inline_profile, name_of};
+
 use super::{each, given, lists::put};
 use crate::{
     args::service::{ConfinementArgs, ConfinementEdits, ConfinementLists},
@@ -8,15 +10,12 @@ use crate::{
 use proto::{
     model::{
         Problems,
-        confinement::{DeviceMapping, DeviceRule, SeccompProfile, Security},
+        confinement::{DeviceMapping, DeviceRule, Security},
         is_device_name,
     },
     wire,
 };
 use std::io;
-
-/// Words that stand for no file in `seccomp=`.
-const NO_FILE: [&str; 2] = ["unconfined", "builtin"];
 
 /// Changes what was given of what is said once.
 pub fn apply(args: &ConfinementArgs, field: &mut Option<wire::Confinement>, problems: &mut Problems) {
@@ -86,22 +85,6 @@ pub fn read_profiles(
     problems
 }
 
-/// Returns a security option with its seccomp profile, if it has one, inline and in normal form.
-pub fn inline_profile(text: &str, read_file: &dyn Fn(&str) -> io::Result<String>) -> Result<String, String> {
-    let value = text.strip_prefix("seccomp").and_then(|rest| rest.strip_prefix(['=', ':']));
-    let Some(value) = value.filter(|value| !value.is_empty() && !NO_FILE.contains(value)) else {
-        return Ok(text.to_owned());
-    };
-    let profile = if value.trim_start().starts_with('{') {
-        value.parse::<SeccompProfile>().map_err(|error| error.to_string())?
-    } else {
-        let remedy = "specify unconfined, or a profile file in Docker's JSON format";
-        let content = read_file(value).map_err(|error| format!("cannot read {value}: {error}; {remedy}"))?;
-        content.parse::<SeccompProfile>().map_err(|error| format!("{value}: {error}"))?
-    };
-    Ok(format!("seccomp={profile}"))
-}
-
 /// An option with what it adds, and what is removed.
 type Edit<'a> = (&'a str, &'a [String], &'a [String]);
 
@@ -137,11 +120,6 @@ impl Edits<'_> {
         }
         *field = Some(confinement).filter(|confinement| *confinement != wire::Confinement::default());
     }
-}
-
-/// Returns the name of a security option.
-pub(crate) fn name_of(option: &str) -> &str {
-    option.split(['=', ':']).next().unwrap_or(option)
 }
 
 #[cfg(test)]

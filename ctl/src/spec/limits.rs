@@ -1,20 +1,19 @@
 //! Limits on swap and on the use of disks, from the options that say so.
 
+pub use deployment::spec::limits::{swap_bytes, swappiness};
+
 use super::given;
 use crate::{
     args::service::LimitArgs,
-    parse::{bytes, disk_rate, number},
+    parse::{disk_rate, number},
 };
 use proto::{
-    model::{Problems, RateKind, resources::SWAPPINESS},
+    model::{Problems, RateKind},
     wire::{
         self, TaskSpec,
         io_limits::{DeviceRate, device_rate::Kind},
     },
 };
-
-/// What takes a limit or a setting away.
-const NONE: &str = "-1";
 
 /// Changes what was given.
 pub fn apply(args: &LimitArgs, task: &mut TaskSpec, problems: &mut Problems) {
@@ -45,31 +44,6 @@ fn put(rates: &mut Vec<DeviceRate>, new: DeviceRate) {
     rates.retain(|rate| (rate.kind, &rate.device) != (new.kind, &new.device));
     if new.per_second > 0 {
         rates.push(new);
-    }
-}
-
-/// Parses a limit on memory plus swap, or -1 for no limit.
-pub(crate) fn swap_bytes(text: &str) -> Result<i64, String> {
-    match text {
-        NONE => Ok(-1),
-        _ => {
-            let bytes = bytes::parse(text).map_err(|error| format!("{error}, or -1 for no limit"))?;
-            i64::try_from(bytes).map_err(|_| format!("`{text}` is too large: use -1 for no limit"))
-        }
-    }
-}
-
-/// Parses a swappiness, or -1 for the node's setting.
-pub(crate) fn swappiness(text: &str) -> Result<Option<u32>, String> {
-    let known = || text.parse().ok().filter(|number: &u8| SWAPPINESS.contains(number));
-    match text {
-        NONE => Ok(None),
-        _ => known().map(|number| Some(number.into())).ok_or_else(|| {
-            let shown: String = text.chars().take(40).collect();
-            format!(
-                "invalid swappiness `{shown}`: expected a number from 0 to 100, or -1 for the node's setting"
-            )
-        }),
     }
 }
 

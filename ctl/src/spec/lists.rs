@@ -1,17 +1,11 @@
 //! Edits of the lists in a spec: values that replace those with the same key, and removals.
 
+pub use deployment::spec::lists::{name_of, normal_capability, put};
+
 use super::each;
 use crate::parse::pairs;
 use proto::model::{ExtraHost, Problems, Sysctl, Ulimit};
 use std::collections::HashMap;
-
-/// Adds `value`, or puts it in the place of the one that `same` finds.
-pub fn put<T>(list: &mut Vec<T>, value: T, same: impl Fn(&T, &T) -> bool) {
-    match list.iter_mut().find(|old| same(old, &value)) {
-        Some(old) => *old = value,
-        None => list.push(value),
-    }
-}
 
 /// Adds or replaces labels.
 pub fn put_labels(
@@ -33,11 +27,6 @@ pub fn put_named(list: &mut Vec<String>, texts: impl IntoIterator<Item = String>
 /// Removes `NAME=VALUE` texts by name.
 pub fn remove_named(list: &mut Vec<String>, names: &[String]) {
     list.retain(|old| !names.iter().any(|name| name == name_of(old)));
-}
-
-/// Returns the name in `NAME=VALUE`.
-pub(crate) fn name_of(text: &str) -> &str {
-    text.split_once('=').map_or(text, |(name, _)| name)
 }
 
 /// Adds or replaces limits on processes.
@@ -101,12 +90,6 @@ impl Capabilities<'_> {
             put(self.drop, name, PartialEq::eq);
         }
     }
-}
-
-/// Returns the name in upper case, without `CAP_`.
-pub(crate) fn normal_capability(text: &str) -> String {
-    let upper = text.trim().to_ascii_uppercase();
-    upper.strip_prefix("CAP_").map(str::to_owned).unwrap_or(upper)
 }
 
 #[cfg(test)]

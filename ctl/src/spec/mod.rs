@@ -1,33 +1,36 @@
 //! Options turned into specs: pure functions that note everything that is wrong.
 
-pub(crate) mod attachments;
-pub(crate) mod autoscale;
+mod attachments;
+mod autoscale;
 mod autoscale_schedules;
 #[cfg(test)]
 mod autoscale_text_tests;
 mod cluster;
-pub(crate) mod confinement;
+#[cfg(test)]
+mod compose_tests;
+mod confinement;
 mod create;
 mod edge;
 mod endpoints;
+#[cfg(test)]
+mod field_tests;
 mod health;
-pub(crate) mod image_updates;
-pub(crate) mod limits;
-pub(crate) mod lists;
-pub(crate) mod network;
-pub(crate) mod payloads;
-pub(crate) mod placement;
+pub mod image_updates;
+mod limits;
+mod lists;
+mod network;
+mod payloads;
+mod placement;
 mod priority;
 mod process;
 mod rebalance;
 mod resources;
-pub(crate) mod rollout;
+mod rollout;
 mod routes;
 mod rules;
 mod run;
-pub(crate) mod scaling_steps;
-pub(crate) mod schedule;
-pub(crate) mod task;
+mod schedule;
+mod task;
 mod update;
 
 pub use attachments::{NetworkIds, named as networks_named};
@@ -43,6 +46,7 @@ pub use run::{create_container, with_container_flags};
 pub use task::set_total;
 pub use update::{check, edit};
 
+use deployment::spec::scaling_steps;
 use proto::model::Problems;
 use std::{collections::BTreeSet, fmt::Display};
 

@@ -1,12 +1,14 @@
 //! Secrets and configs: new ones, changes of them, and which of them a service uses.
 
+pub use deployment::spec::payloads::is_same_use;
+
 use super::{each, lists};
 use crate::{
     args::payload::{CreateArgs, UpdateArgs},
     parse::payload_use,
 };
 use proto::{
-    model::{Content, PayloadKind, PayloadSpec, Problems, Signal, payload::PayloadUse as Checked},
+    model::{Content, PayloadKind, PayloadSpec, Problems, Signal},
     wire::{self, PayloadUse, Roll},
 };
 
@@ -116,19 +118,6 @@ pub fn edit_uses(
     for used in each(problems, option, added, payload_use::parse) {
         lists::put(uses, used, |old, new| is_same_use(kind, old, new));
     }
-}
-
-/// Returns whether two entries mount the same secret or config at the same path.
-pub fn is_same_use(kind: PayloadKind, old: &PayloadUse, new: &PayloadUse) -> bool {
-    [&old.name, &old.payload].contains(&&new.payload) && path(kind, old) == path(kind, new)
-}
-
-/// The path at which a container finds it.
-fn path(kind: PayloadKind, used: &PayloadUse) -> String {
-    // What was just written has a name in the place of the id.
-    let name = if used.name.is_empty() { &used.payload } else { &used.name };
-    let target = if used.target.is_empty() { name } else { &used.target };
-    Checked::path_of(kind, target)
 }
 
 #[cfg(test)]

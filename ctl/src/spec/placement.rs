@@ -1,9 +1,11 @@
 //! What a task's node must have, and how many tasks stay up, from the options.
 
+pub use deployment::spec::placement::{generic_count, split_platforms};
+
 use super::{each, given, lists::put, rules};
-use crate::{args::service::PlacementArgs, parse::number};
+use crate::args::service::PlacementArgs;
 use proto::{
-    model::{MinAvailable, Platform, Problems, check_generic_name, is_device_name, parse_device_choices},
+    model::{MinAvailable, Platform, Problems, is_device_name, parse_device_choices},
     wire,
 };
 use std::collections::HashMap;
@@ -19,11 +21,6 @@ pub fn apply(args: &PlacementArgs, spec: &mut wire::ServiceSpec, problems: &mut 
             problems.take_all("--platform", split_platforms(platforms).map(str::parse::<Platform>));
         spec.task.get_or_insert_default().platforms = platforms.iter().map(ToString::to_string).collect();
     }
-}
-
-/// Splits a comma-separated list of platforms.
-pub fn split_platforms(text: &str) -> impl Iterator<Item = &str> {
-    text.split(',').map(str::trim).filter(|_| !text.trim().is_empty())
 }
 
 /// Sets generic resources aside for each task, or another number of them.
@@ -57,17 +54,6 @@ fn generic(text: &str) -> Result<(String, u64), String> {
     let wrong = || format!("invalid generic resource `{text}`: expected KIND=COUNT, such as gpu=1");
     let (kind, count) = text.split_once('=').ok_or_else(wrong)?;
     generic_count(kind, count).map(|count| (kind.to_owned(), count))
-}
-
-/// Checks the kind of a generic resource, and parses its count.
-pub fn generic_count(kind: &str, count: &str) -> Result<u64, String> {
-    check_generic_name(kind).map_err(|error| error.to_string())?;
-    match number::large_count(count) {
-        Ok(count @ 1..) => Ok(count),
-        Ok(0) | Err(_) => {
-            Err(format!("invalid generic resource `{kind}={count}`: expected a count of at least 1"))
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,48 +1,13 @@
 //! How updates and rollbacks go, from the options that begin with `--update-` and `--rollback-`.
 
+pub use deployment::spec::rollout::RolloutChanges;
+
 use super::{autoscale::percent, given, task::bound};
 use crate::{
     args::service::{RollbackArgs, RolloutArgs},
     parse::{choice, duration, number},
 };
-use proto::{
-    model::{self, Problems},
-    wire::{RolloutConfig, rollout_config},
-};
-
-/// Returns Docker's defaults. The order is left to the managers.
-fn default_config() -> RolloutConfig {
-    let default = model::RolloutConfig::default();
-    RolloutConfig {
-        parallelism: default.parallelism,
-        delay_ms: default.delay.as_millis() as u64,
-        failure_action: rollout_config::FailureAction::Pause.into(),
-        monitor_ms: default.monitor.as_millis() as u64,
-        max_failure_ratio: default.max_failure_ratio,
-        order: rollout_config::Order::Unspecified.into(),
-        progress_deadline_ms: Some(default.progress_deadline.as_millis() as u64),
-        canary: 0,
-        canary_weight: None,
-        max_error_rise: None,
-        order_is_default: false,
-    }
-}
-
-/// The fields of an update or rollback configuration that the user set.
-#[derive(Default, PartialEq)]
-pub struct RolloutChanges {
-    pub parallelism: Option<u32>,
-    pub delay_ms: Option<u64>,
-    pub failure_action: Option<rollout_config::FailureAction>,
-    pub monitor_ms: Option<u64>,
-    pub max_failure_ratio: Option<f32>,
-    pub order: Option<rollout_config::Order>,
-    pub progress_deadline_ms: Option<u64>,
-    pub canary: Option<u32>,
-    /// `Some(None)` unsets it, as it does the next field.
-    pub canary_weight: Option<Option<u32>>,
-    pub max_error_rise: Option<Option<u32>>,
-}
+use proto::{model::Problems, wire::RolloutConfig};
 
 /// Changes how updates go.
 pub fn apply_update(args: &RolloutArgs, config: &mut Option<RolloutConfig>, problems: &mut Problems) {
@@ -95,46 +60,10 @@ pub fn apply_rollback(args: &RollbackArgs, config: &mut Option<RolloutConfig>, p
     given.apply(config);
 }
 
-impl RolloutChanges {
-    /// A config is sent whole, since zero has a meaning in each of its fields; if nothing was given,
-    /// an absent one stays absent and the managers fill it in.
-    pub fn apply(self, config: &mut Option<RolloutConfig>) {
-        if self == RolloutChanges::default() {
-            return;
-        }
-        let RolloutChanges {
-            parallelism,
-            delay_ms,
-            failure_action,
-            monitor_ms,
-            max_failure_ratio,
-            order,
-            progress_deadline_ms,
-            canary,
-            canary_weight,
-            max_error_rise,
-        } = self;
-        let old = config.take().unwrap_or_else(default_config);
-        *config = Some(RolloutConfig {
-            parallelism: parallelism.unwrap_or(old.parallelism),
-            delay_ms: delay_ms.unwrap_or(old.delay_ms),
-            failure_action: failure_action.map_or(old.failure_action, Into::into),
-            monitor_ms: monitor_ms.unwrap_or(old.monitor_ms),
-            max_failure_ratio: max_failure_ratio.unwrap_or(old.max_failure_ratio),
-            order: order.map_or(old.order, Into::into),
-            order_is_default: old.order_is_default && order.is_none(),
-            progress_deadline_ms: progress_deadline_ms.or(old.progress_deadline_ms),
-            canary: canary.unwrap_or(old.canary),
-            // A weight needs canaries, so removing them removes it.
-            canary_weight: canary_weight.unwrap_or(old.canary_weight.filter(|_| canary != Some(0))),
-            max_error_rise: max_error_rise.unwrap_or(old.max_error_rise),
-        });
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use deployment::spec::rollout::default_config;
 
     #[test]
     fn one_given_option_makes_a_whole_config() {

@@ -1,5 +1,9 @@
 //! What tasks are, from the options that `service create` and `service update` share.
 
+pub use deployment::spec::task::{
+    RestartChanges, bound, check_takes_options, log_with_driver, memory_bytes, mode, nano_cpus,
+};
+
 use super::{
     autoscale, autoscale_schedules, confinement, given, health, image_updates, limits, lists::Capabilities,
     placement, priority, process, rollout, schedule,
@@ -7,13 +11,12 @@ use super::{
 use crate::{
     args::service::{ContainerArgs, RestartArgs, TaskArgs},
     parse::{
-        bytes,
-        choice::{self, ChoiceError, ModeWord},
-        cpus, duration, log_driver, log_options, number, words,
+        choice::{self},
+        duration, log_driver, log_options, number, words,
     },
 };
 use proto::{
-    model::{self, Problems, Signal, resources},
+    model::{Problems, Signal},
     wire::{self, service_spec::Mode},
 };
 
@@ -51,18 +54,6 @@ pub fn apply(args: &TaskArgs, spec: &mut wire::ServiceSpec, problems: &mut Probl
     {
         task.max_replicas_per_node = most;
     }
-}
-
-/// Parses the mode of a new service, which has one replica by default.
-pub fn mode(text: &str) -> Result<Mode, ChoiceError> {
-    Ok(match choice::mode(text)? {
-        ModeWord::Replicated => Mode::Replicated(wire::service_spec::Replicated { replicas: 1 }),
-        ModeWord::Global => Mode::Global(wire::service_spec::Global {}),
-        ModeWord::ReplicatedJob => {
-            Mode::ReplicatedJob(wire::service_spec::ReplicatedJob { total: 1, max_concurrent: 0 })
-        }
-        ModeWord::GlobalJob => Mode::GlobalJob(wire::service_spec::GlobalJob {}),
-    })
 }
 
 fn replicas(args: &TaskArgs, mode: &mut Option<Mode>, problems: &mut Problems) {
@@ -108,13 +99,6 @@ fn job(args: &TaskArgs, job: &mut Option<wire::JobConfig>, problems: &mut Proble
     job.ttl_ms = ttl.unwrap_or(job.ttl_ms);
 }
 
-/// Extends a parser with `none`, which removes the limit.
-pub(crate) fn bound<T, E>(
-    read: impl FnOnce(&str) -> Result<T, E>,
-) -> impl FnOnce(&str) -> Result<Option<T>, E> {
-    move |text| if text == "none" { Ok(None) } else { read(text).map(Some) }
-}
-
 fn container(args: &TaskArgs, container: &mut wire::ContainerSpec, problems: &mut Problems) {
     if let Some(ms) = given(problems, "--stop-grace-period", &args.stop_grace_period, duration::parse_ms) {
         container.stop_grace_period_ms = Some(ms);
@@ -152,18 +136,6 @@ fn container(args: &TaskArgs, container: &mut wire::ContainerSpec, problems: &mu
     );
 }
 
-/// Parses a number of CPUs that is zero or large enough to enforce.
-pub(crate) fn nano_cpus(text: &str) -> Result<u64, String> {
-    let nanos = cpus::parse_nanos(text).map_err(|error| error.to_string())?;
-    resources::check_nano_cpus(nanos).map(Option::unwrap_or_default).map_err(|error| error.to_string())
-}
-
-/// Parses a memory size that is zero or large enough to enforce.
-pub(crate) fn memory_bytes(text: &str) -> Result<u64, String> {
-    let size = bytes::parse(text).map_err(|error| error.to_string())?;
-    resources::check_memory_bytes(size).map(Option::unwrap_or_default).map_err(|error| error.to_string())
-}
-
 fn amounts(args: &TaskArgs, limits: &mut Option<wire::Resources>, problems: &mut Problems) {
     if let Some(nanos) = given(problems, "--limit-cpu", &args.limit_cpu, nano_cpus) {
         limits.get_or_insert_default().nano_cpus = nanos;
@@ -194,38 +166,6 @@ fn restart(args: &RestartArgs, policy: &mut Option<wire::RestartPolicy>, problem
     RestartChanges { condition, delay_ms, max_attempts, window_ms }.apply(policy);
 }
 
-/// The fields of a restart policy that the user set.
-#[derive(Default, PartialEq)]
-pub struct RestartChanges {
-    pub condition: Option<wire::restart_policy::Condition>,
-    pub delay_ms: Option<u64>,
-    pub max_attempts: Option<u32>,
-    pub window_ms: Option<u64>,
-}
-
-impl RestartChanges {
-    /// Completes a new policy with the defaults, because zero is a valid value of its fields.
-    pub fn apply(self, policy: &mut Option<wire::RestartPolicy>) {
-        if self == Self::default() {
-            return;
-        }
-        let Self { condition, delay_ms, max_attempts, window_ms } = self;
-        let default = model::RestartPolicy::default();
-        let old = policy.take().unwrap_or_else(|| wire::RestartPolicy {
-            condition: wire::restart_policy::Condition::Any.into(),
-            delay_ms: default.delay.as_millis() as u64,
-            max_attempts: default.max_attempts,
-            window_ms: default.window.as_millis() as u64,
-        });
-        *policy = Some(wire::RestartPolicy {
-            condition: condition.map_or(old.condition, Into::into),
-            delay_ms: delay_ms.unwrap_or(old.delay_ms),
-            max_attempts: max_attempts.unwrap_or(old.max_attempts),
-            window_ms: window_ms.unwrap_or(old.window_ms),
-        });
-    }
-}
-
 fn log(args: &ContainerArgs, log: &mut Option<wire::LogConfig>, problems: &mut Problems) {
     let driver = given(problems, "--log-driver", &args.log_driver, log_driver::parse);
     if driver.is_none() && args.log_opt.is_empty() {
@@ -237,30 +177,6 @@ fn log(args: &ContainerArgs, log: &mut Option<wire::LogConfig>, problems: &mut P
     }
     for option in &args.log_opt {
         problems.take("--log-opt", log_options::apply(option, log));
-    }
-}
-
-/// Returns the log settings, or inserts the defaults. As in Docker, naming a driver resets the options.
-pub fn log_with_driver(
-    log: &mut Option<wire::LogConfig>,
-    driver: Option<wire::LogDriver>,
-) -> &mut wire::LogConfig {
-    let log = log.get_or_insert_with(|| (&model::log::LogConfig::default()).into());
-    if let Some(driver) = driver {
-        log.options.clear();
-        log.set_driver(driver);
-        log.named = true;
-    }
-    log
-}
-
-/// Checks that the log driver accepts options.
-pub fn check_takes_options(log: &wire::LogConfig) -> Result<(), &'static str> {
-    match log.driver() {
-        wire::LogDriver::None => {
-            Err("conflicts with log driver none, which stores no output: omit one of them")
-        }
-        _ => Ok(()),
     }
 }
 

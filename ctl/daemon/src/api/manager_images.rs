@@ -124,7 +124,7 @@ impl manager_images_server::ManagerImages for ManagerImagesService {
             }
             None => {
                 return Err(Status::not_found(
-                    "through a context, registries are queried only for an operator : add a digest, or use --host ssh://MANAGER",
+                    "through a context, registries are queried only for an operator: add a digest, or use --host ssh://MANAGER",
                 ));
             }
         };

@@ -1,7 +1,7 @@
 //! Changes a stack's stored file or variables. It happens on the leader, because no client gets the values.
 
 use super::{checkout::Checkout, service::SourcesService};
-use futures::future::BoxFuture;
+use deployment::TextDeployment;
 use manager::{caller::Caller, consensus::author::Author, rpc::of_source};
 use manager_core::{
     sources::{self, Edit, OutputBuffer, SourceError},
@@ -12,34 +12,8 @@ use proto::{
     model::{Name, variables::Variables},
     wire::{EditStackRequest, EditStackResponse},
 };
-use std::sync::Arc;
-use tonic::{Status, transport::Channel};
+use tonic::Status;
 use worker::BuildOutput;
-
-/// Converts and applies a Compose file as the channel's user, without reading this process's files or environment. An error is
-/// a message for that user. The binary supplies it, because the conversion is part of the CLI.
-pub type TextDeployer = Arc<
-    dyn Fn(Channel, TextDeployment) -> BoxFuture<'static, Result<EditStackResponse, String>> + Send + Sync,
->;
-
-/// The deployment of a self-contained Compose file.
-#[derive(Clone, Default)]
-pub struct TextDeployment {
-    /// The stack's name; empty for the file's `name`.
-    pub stack: String,
-    /// The Compose file.
-    pub text: String,
-    /// All variables.
-    pub variables: Variables,
-    /// The revision of the source to replace with the file and the variables.
-    pub revision: u64,
-    /// Whether to remove the stack's objects that the file lacks.
-    pub prune: bool,
-    /// Whether to resolve unchanged image tags. A change of variables must not upgrade a database.
-    pub resolves_tags: bool,
-    /// Whether to return the diff, and change nothing.
-    pub dry_run: bool,
-}
 
 impl SourcesService {
     pub(super) async fn edit(
@@ -56,7 +30,7 @@ impl SourcesService {
                 )));
             }
             return self
-                .deploy_text(caller, deployment(&request, text, Variables::from_iter(&request.set)))
+                .deploy_text(caller, text_deployment(&request, text, Variables::from_iter(&request.set)))
                 .await;
         }
         let stack = super::service::stack_name(&state, &request.stack)?;
@@ -88,7 +62,7 @@ impl SourcesService {
                     TextDeployment {
                         revision,
                         resolves_tags,
-                        ..deployment(&request, text.clone(), variables)
+                        ..text_deployment(&request, text.clone(), variables)
                     },
                 )
                 .await;
@@ -124,7 +98,7 @@ impl SourcesService {
         caller: Caller,
         deployment: TextDeployment,
     ) -> Result<EditStackResponse, Status> {
-        (self.shared.deployer)(self.node.manager_channel(caller), deployment)
+        deployment::deploy_text(self.node.manager_channel(caller), deployment)
             .await
             .map_err(Status::invalid_argument)
     }
@@ -173,7 +147,7 @@ impl SourcesService {
     }
 }
 
-fn deployment(request: &EditStackRequest, text: String, variables: Variables) -> TextDeployment {
+fn text_deployment(request: &EditStackRequest, text: String, variables: Variables) -> TextDeployment {
     let (stack, prune, dry_run) = (request.stack.clone(), request.prune, request.dry_run);
     TextDeployment { stack, text, variables, revision: 0, prune, resolves_tags: true, dry_run }
 }

@@ -16,8 +16,6 @@ mod polls;
 pub(crate) mod service;
 mod ssh_key;
 
-pub use edit::{TextDeployer, TextDeployment};
-
 use crate::node::Node;
 use follower::Follower;
 use manager::Manager;
@@ -42,7 +40,6 @@ const ROLE_CHECK: Duration = Duration::from_secs(2);
 
 /// What the RPCs and the followers share.
 pub(crate) struct Shared {
-    deployer: TextDeployer,
     polls: Polls,
     runs: Semaphore,
     previews: Semaphore,
@@ -51,9 +48,9 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(deployer: TextDeployer) -> Arc<Self> {
+    pub(crate) fn new() -> Arc<Self> {
         let (runs, previews) = (Semaphore::new(RUNS_MAX), Semaphore::new(RUNS_MAX));
-        Arc::new(Self { deployer, polls: Polls::default(), runs, previews, outputs: Mutex::default() })
+        Arc::new(Self { polls: Polls::default(), runs, previews, outputs: Mutex::default() })
     }
 }
 

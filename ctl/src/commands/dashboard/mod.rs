@@ -120,7 +120,7 @@ impl web::Connector for Host {
                 }
                 other => other.clone(),
             };
-            Ok(Client::connect(&host).await.map_err(|error| unavailable(error.into()))?.channel())
+            Ok(crate::client::connect(&host).await.map_err(|error| unavailable(error.into()))?.channel())
         })
     }
 }

@@ -1,6 +1,5 @@
 //! `shoal secret` and `shoal config`.
 
-pub mod content;
 mod create;
 mod inspect;
 mod ls;
@@ -12,6 +11,7 @@ use crate::{
     args::payload::{ConfigCommand, SecretCommand, SecretCreateArgs},
     error::CliError,
 };
+use deployment::content;
 use proto::{
     model::{PayloadKind, Problems},
     wire::{GetPayloadRequest, Payload, control_client::ControlClient},

@@ -8,8 +8,8 @@ use crate::{
     error::CliError,
     output::{quote::one_line, start_first},
     spec::{self, Surroundings},
-    stack::NAMESPACE,
 };
+use deployment::convert::NAMESPACE;
 use docker_core::names;
 use proto::{
     model::Problems,
@@ -29,7 +29,7 @@ pub async fn run(session: &Session, args: CreateArgs) -> Result<(), CliError> {
     let service = made(&client, args.name.is_some(), spec, login).await?;
     session.printer.line(&service.id)?;
     if let Some(notice) = start_first::notice(&service) {
-        session.printer.note(&notice);
+        session.printer.note(&notice.to_string());
     }
     for warning in &service.warnings {
         session.printer.note(&format!("shoal: warning: {}", one_line(warning)));

@@ -61,7 +61,7 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     let has_new_image = resolved.is_some_and(|resolved| resolved.replaces_published);
     if let Some(warning) = resolve::stale_tasks_warning(&previous.take(), &service).filter(|_| has_new_image)
     {
-        session.printer.note(&warning);
+        session.printer.note(&warning.to_string());
     } else if !differs.get() && service.job.is_none() {
         // A misspelled removal changes nothing. A job runs again even without a change.
         session.printer.note(&format!(
@@ -70,7 +70,7 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
         ));
     }
     if let Some(notice) = start_first::notice(&service) {
-        session.printer.note(&notice);
+        session.printer.note(&notice.to_string());
     }
     for warning in &service.warnings {
         session.printer.note(&format!("shoal: warning: {}", one_line(warning)));

@@ -1,12 +1,13 @@
 //! `stack config`.
 
-use super::{Session, project};
+use super::Session;
 use crate::{args::stack::ConfigArgs, error::CliError};
 use compose::{Key, Node, SourceLocation};
+use deployment::project;
 
 /// Prints a project as one file.
 pub fn run(session: &Session, args: &ConfigArgs) -> Result<(), CliError> {
-    let mut read = project::read_with(&args.project, None, args.skip_interpolation)?;
+    let mut read = project::load(&args.project.selection(), None, args.skip_interpolation)?;
     if read.stack.is_empty() {
         // Nothing of what is printed depends on it.
         read.stack = "stack".into();

@@ -1,10 +1,11 @@
 //! `stack deploy`.
 
 use super::{
-    Session, anonymous_volumes, backups,
-    build::{Overrides, Plan},
+    Session, backups,
     converge::Wait,
-    diff, images, left_over, project, project_files, release, replication, rollback,
+    diff,
+    frontend::{self, Cli},
+    release, replication, rollback,
     takeover::{Takeover, find_project},
     unprotected,
 };
@@ -12,17 +13,19 @@ use crate::{
     args::stack::DeployArgs,
     builds::ProgressMode,
     client::Client,
-    commands::{cluster_support, image::resolve, project_delivery, route},
+    commands::{project_delivery, route},
     error::CliError,
     output::{
         deploy_summary::{DeployOutcome, Summary},
-        json, stack_changes, start_first,
+        json,
     },
 };
-use proto::{
-    network_promotion::promote,
-    wire::{ApplyStackRequest, ApplyStackResponse, StackSpec},
+use deployment::{
+    frontend::Output,
+    pipeline::{Deployment, Options, Outcome},
+    project,
 };
+use proto::wire::{ApplyStackResponse, ReleaseOptions};
 
 /// Builds a stack's images, applies its spec, and waits for it to converge.
 pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
@@ -74,78 +77,49 @@ async fn apply(
     args: &DeployArgs,
     takeover: &mut Option<Takeover>,
 ) -> Result<Option<(Client, ApplyStackResponse, Vec<String>)>, CliError> {
-    let when = images::when(&args.resolve_image)?;
-    let read = project::read(&args.project, args.stack.as_deref())?;
-    let mut request = read.request(session, args.prune, args.dry_run)?;
+    let options = options(args)?;
+    let project = project::load(&args.project.selection(), args.stack.as_deref(), false)?;
+    let mut request = project.request(session, args.prune, args.dry_run)?;
     let client = session.client().await?;
     let replaced =
-        if args.replace_containers { find_project(&client, &read.stack).await? } else { Vec::new() };
+        if args.replace_containers { find_project(&client, &project.stack).await? } else { Vec::new() };
     request.replaced_containers = replaced.iter().map(|container| container.id.clone()).collect();
-    request.release = Some(release::options(&args.release, &read).await);
-    request.text = read.text_of_run();
     request.ttl_ms = args.ttl;
-    let archives = project_files::plan(session, &client, &read, &mut request, &args.project_files).await?;
-    cluster_support::warn_of_mtus(session, &client, &request.spec.get_or_insert_default().networks).await;
-    if args.with_registry_auth {
-        request.registry_logins = images::logins(request.spec.get_or_insert_default())?;
-    }
-    if !args.dry_run {
-        promote_external_networks(&client, request.spec.get_or_insert_default()).await?;
-    }
-    let mut plan = Plan::new(session, &client, &read, &request, &args.builds, when).await?;
+    request.release = Some(ReleaseOptions {
+        message: args.release.message.clone().unwrap_or_default(),
+        rollback_on_failure: args.release.rollback_on_failure,
+        cancel_running: args.release.cancel_running,
+        ..Default::default()
+    });
+    let is_quiet = args.wait.quiet && args.progress == ProgressMode::Auto;
+    let progress = if is_quiet { ProgressMode::Quiet } else { args.progress };
+    let cli = Cli { session, progress, with_registry_auth: args.with_registry_auth };
+    let mut deployment = Box::pin(Deployment::prepare(&cli, &client, &project, request, &options)).await?;
+    let request = &mut deployment.request;
     if args.dry_run {
-        plan.note_skipped(session);
-    } else if plan.has_builds() {
-        // A spec that the managers reject fails before the builds, which can take minutes.
-        let mut trial = ApplyStackRequest { dry_run: true, ..request.clone() };
-        let spec = trial.spec.get_or_insert_default();
-        plan.apply(&client, spec).await?;
-        read.reconcile(spec, &plan.deployed());
-        client.control().apply_stack(trial).await.map_err(|status| read.rejection(status))?;
-        plan.build(session, &overrides(args)).await?;
+        Takeover::prepare(session, &client, &project, request, &replaced).await?;
+        return diff::show(session, deployment).await.map(|_| None);
     }
-    let spec = request.spec.get_or_insert_default();
-    plan.apply(&client, spec).await?;
-    let pinned = images::pin(&client, &read, spec, when, &request.registry_logins, plan.services()).await?;
-    pinned.print_warnings(session);
-    read.reconcile(spec, &pinned.services);
-    for warning in
-        anonymous_volumes::keep(&client, &mut request, &pinned.services, when, args.renew_anon_volumes)
-            .await?
-    {
-        session.printer.warning(&warning);
-    }
-    if args.dry_run {
-        Takeover::prepare(session, &client, &read, &request, &replaced).await?;
-        return diff::show(session, &client, &read, request).await.map(|_| None);
-    }
-    project_files::send(session, &client, &read.stack, archives).await?;
     if args.snapshot {
         request.release.get_or_insert_default().snapshot =
-            Box::pin(backups::before_deployment(session, &read.stack)).await?;
+            Box::pin(backups::before_deployment(session, &project.stack)).await?;
     }
-    *takeover = Takeover::prepare(session, &client, &read, &request, &replaced).await?;
+    *takeover = Takeover::prepare(session, &client, &project, request, &replaced).await?;
     if let Some(takeover) = takeover {
-        takeover.stop(session, &client, &read, &request).await?;
+        takeover.stop(session, &client, &project, request).await?;
     }
     let replicated =
         request.replication.iter().filter(|(_, is_on)| **is_on).map(|(name, _)| name.clone()).collect();
-    let applied = match client.control().apply_stack(request).await {
-        Ok(response) => response.into_inner(),
-        Err(status) if takeover.is_some() => return Err(read.rejection(status)),
-        Err(status) => return Err(release::mark_unknown(read.rejection(status), &read.stack, None)),
-    };
-    let applied = release::with_new_specs(applied);
-    for line in stack_changes::done(&applied.changes) {
-        if args.format.is_some() {
-            session.printer.note(&line);
-        } else {
-            session.printer.line(&line)?;
-        }
+    let Outcome { applied, changes, notices } = deployment.apply().await.map_err(|error| match takeover {
+        Some(_) => error.into(),
+        None => release::mark_unknown(error.into(), &project.stack, None),
+    })?;
+    if args.format.is_some() {
+        changes.lines().for_each(|line| session.printer.note(line));
+    } else {
+        session.printer.data(changes)?;
     }
-    for notice in notices(&applied, &pinned) {
-        session.printer.note(&notice);
-    }
+    notices.into_iter().for_each(|notice| session.notify(notice));
     Ok(Some((client, applied, replicated)))
 }
 
@@ -156,9 +130,6 @@ async fn follow(
     args: &DeployArgs,
     applied: &mut ApplyStackResponse,
 ) -> Result<DeployOutcome, CliError> {
-    if !args.prune {
-        left_over::tell(session, &client, applied).await?;
-    }
     if args.wait.is_detached() {
         route::report(session, client, &applied.services, &args.wait).await?;
         return Ok(DeployOutcome::Running);
@@ -183,48 +154,15 @@ async fn follow(
     result
 }
 
-/// Returns the notices about tasks that are not placed or replaced as the user may expect.
-pub fn notices(applied: &ApplyStackResponse, pinned: &images::Pinned) -> Vec<String> {
-    let mut notices: Vec<String> = applied.services.iter().filter_map(start_first::notice).collect();
-    notices.extend(data_warnings(applied));
-    notices.extend(anonymous_volumes::notices(applied, &pinned.services));
-    for before in pinned.services.iter().filter(|spec| pinned.republished.contains(resolve::image_of(spec))) {
-        let mut deployed = applied.services.iter();
-        let after =
-            deployed.find(|service| service.spec.as_ref().is_some_and(|spec| spec.name == before.name));
-        notices.extend(after.and_then(|after| resolve::stale_tasks_warning(before, after)));
-    }
-    notices
-}
-
-/// Returns the managers' warnings about volumes and host paths.
-pub fn data_warnings(applied: &ApplyStackResponse) -> impl Iterator<Item = String> {
-    applied
-        .warnings
-        .iter()
-        .map(|warning| format!("shoal: warning: {}", crate::output::quote::one_line(warning)))
-}
-
-/// Converts the stack's external networks to cluster networks if they are local to this node.
-async fn promote_external_networks(client: &Client, spec: &StackSpec) -> Result<(), CliError> {
-    let tasks = spec.services.iter().filter_map(|service| service.spec.as_ref()?.task.as_ref());
-    let mut external: Vec<String> =
-        tasks.flat_map(|task| &task.attachments).map(|it| it.network.clone()).collect();
-    external.retain(|name| !spec.networks.iter().any(|network| network.name == *name));
-    external.sort();
-    external.dedup();
-    promote(&mut client.engine(), &mut client.control(), &mut external).await.map_err(CliError::cluster)
-}
-
-fn overrides(args: &DeployArgs) -> Overrides {
+fn options(args: &DeployArgs) -> Result<Options, CliError> {
     let build_arg = |text: &String| match text.split_once('=') {
         Some((name, value)) => Some((name.to_owned(), value.to_owned())),
         None => Some((text.clone(), std::env::var(text).ok()?)),
     };
-    let is_quiet = args.wait.quiet && args.progress == ProgressMode::Auto;
-    Overrides {
+    Ok(Options {
         no_cache: args.no_cache,
         build_args: args.build_args.iter().filter_map(build_arg).collect(),
-        progress: if is_quiet { ProgressMode::Quiet } else { args.progress },
-    }
+        renew_anonymous_volumes: args.renew_anon_volumes,
+        ..frontend::options(&args.resolve_image, &args.builds, &args.project_files)?
+    })
 }

@@ -10,10 +10,11 @@ use super::{
 use crate::{
     args::stack_sources::{EnvChangeArgs, EnvCommand, EnvSetArgs},
     client::Client,
-    error::{CliError, ComposeErrors},
+    error::CliError,
     output::quote,
     terminal,
 };
+use deployment::error::ComposeErrors;
 use proto::{
     model::Problems,
     wire::{EditStackRequest, GetStackRequest, ListServicesRequest},

@@ -1,27 +1,16 @@
 //! `shoal stack`.
 
-mod anonymous_volumes;
 mod backups;
-mod build;
 mod config;
 mod converge;
 mod deploy;
 mod diff;
 mod env;
-mod files;
 mod follow;
-mod git;
+mod frontend;
 mod history;
-mod image_ports;
-mod images;
-mod left_over;
 mod logs;
 mod ls;
-mod moved_tags;
-#[cfg(feature = "node")]
-mod pasted;
-mod project;
-mod project_files;
 mod ps;
 mod release;
 mod replication;
@@ -34,8 +23,6 @@ mod takeover;
 mod unprotected;
 
 pub use follow::RunError;
-#[cfg(feature = "node")]
-pub use pasted::text_deployer;
 pub use takeover::TakeoverError;
 
 use super::{Session, task_list};

@@ -1,48 +1,17 @@
-//! The release of a deployment: its options, and its state on the managers.
+//! The release of a deployment: its state on the managers.
 
-use super::{Session, git, project::Read};
+use super::Session;
 use crate::{
-    args::stack::ReleaseArgs,
     client::Client,
     commands::retry::{is_lost, until_over},
     error::CliError,
 };
 use futures::stream::{self, LocalBoxStream, StreamExt};
-use proto::wire::{
-    ApplyStackResponse, ListReleasesRequest, Release, ReleaseOptions, release::State, stack_change::Kind,
-};
-use std::{path::Path, time::Duration};
+use proto::wire::{ListReleasesRequest, Release, release::State};
+use std::time::Duration;
 use tonic::{Code, Status};
 
 const POLL_PERIOD: Duration = Duration::from_millis(100);
-
-/// Returns the options for the release of a project.
-pub async fn options(args: &ReleaseArgs, read: &Read) -> ReleaseOptions {
-    let commit = match &read.run {
-        Some(run) => run.commit.clone(),
-        None => git::commit(Path::new(&read.checkout.directory)).await.unwrap_or_default(),
-    };
-    ReleaseOptions {
-        message: args.message.clone().unwrap_or_default(),
-        commit,
-        rollback_on_failure: args.rollback_on_failure,
-        cancel_running: args.cancel_running,
-        snapshot: String::new(),
-    }
-}
-
-/// Gives the services whose updates wait their new specs, which notices and URLs are about.
-pub fn with_new_specs(mut applied: ApplyStackResponse) -> ApplyStackResponse {
-    let entries = applied.release.as_ref().map(|release| release.services.as_slice()).unwrap_or_default();
-    for spec in applied.services.iter_mut().filter_map(|service| service.spec.as_mut()) {
-        let waits = entries.iter().any(|it| it.name == spec.name && !it.waiting_for.is_empty());
-        let change = applied.changes.iter().find(|it| it.kind() == Kind::Service && it.name == spec.name);
-        if waits && let Some(after) = change.and_then(|change| change.after.as_ref()) {
-            spec.clone_from(after);
-        }
-    }
-    applied
-}
 
 /// Marks an error as an unknown outcome if it leaves open what became of a change that was sent. `release` is its last known state.
 pub fn mark_unknown(error: CliError, stack: &str, release: Option<&Release>) -> CliError {

@@ -1,14 +1,14 @@
 //! `stack rollback`, and the rollback that follows a failed deployment.
 
-use super::{Session, backups, converge::Wait, deploy, release};
+use super::{Session, backups, converge::Wait, release};
 use crate::{
     args::{service::WaitArgs, stack::RollbackArgs},
     client::Client,
     commands::{project_delivery, retry::until_over},
     error::CliError,
     output::{deploy_summary::DeployOutcome, releases, stack_changes},
-    stack::NAMESPACE,
 };
+use deployment::{convert::NAMESPACE, frontend::Output, pipeline::data_warnings};
 use proto::wire::{ListServicesRequest, Release, RollbackStackRequest, StackSpec};
 
 /// Restores an earlier release, and waits for it.
@@ -30,7 +30,7 @@ pub async fn run(session: &Session, args: RollbackArgs) -> Result<(), CliError> 
     for line in stack_changes::done(&applied.changes) {
         session.printer.line(&line)?;
     }
-    deploy::data_warnings(&applied).for_each(|warning| session.printer.note(&warning));
+    data_warnings(&applied).for_each(|warning| session.notify(warning));
     let spec = applied.stack.and_then(|stack| stack.spec).unwrap_or_default();
     match applied.release {
         Some(rollback) => {

@@ -57,7 +57,7 @@ pub async fn run(session: &Session, args: CaArgs) -> Result<(), CliError> {
         }
     }
     // Whoever comes from elsewhere would not be known any more when it is over.
-    client.renew_certificate(&session.host).await?;
+    crate::client::renew_certificate(&client, &session.host).await?;
     if args.detach {
         return Ok(());
     }
@@ -124,6 +124,6 @@ async fn wait(session: &Session, mut client: Client, quiet: bool) -> Result<Clus
     })
     .await?;
     // So that a context does not trust the old root any more either.
-    client.renew_certificate(&session.host).await?;
+    crate::client::renew_certificate(&client, &session.host).await?;
     Ok(cluster)
 }

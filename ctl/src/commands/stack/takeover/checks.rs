@@ -6,10 +6,12 @@ use crate::{
     commands::{
         Session,
         image::{pull, resolve::image_of},
-        stack::project::Read,
     },
     error::CliError,
-    stack::takeover::{Container, Plan},
+};
+use deployment::{
+    convert::takeover::{Container, Plan},
+    project::LoadedProject,
 };
 use proto::{
     convert::registry_of,
@@ -42,7 +44,7 @@ pub async fn find_project(client: &Client, stack: &str) -> Result<Vec<Container>
 /// a path on this node.
 pub(super) async fn dry_run(
     client: &Client,
-    read: &Read,
+    read: &LoadedProject,
     request: &ApplyStackRequest,
     data: &[(String, String)],
 ) -> Result<(), CliError> {

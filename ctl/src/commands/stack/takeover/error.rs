@@ -1,6 +1,6 @@
 //! Errors of `stack deploy --replace-containers`.
 
-use crate::stack::takeover::Obstacle;
+use deployment::convert::takeover::Obstacle;
 
 /// Why a stack did not replace its Compose project. An unnamed string is the name of both.
 #[derive(Debug, thiserror::Error)]

@@ -13,16 +13,19 @@ mod error;
 pub use checks::find_project;
 pub use error::TakeoverError;
 
-use super::{Session, project::Read};
+use super::Session;
 use crate::{
     client::Client,
     commands::{container::start::start, volume_transfer},
     error::CliError,
     output::deploy_summary::DeployOutcome,
-    stack::{
+};
+use deployment::{
+    convert::{
         NAMESPACE,
         takeover::{Container, Obstacle, Plan},
     },
+    project::LoadedProject,
 };
 use proto::{
     model::writers::COMPOSE_PROJECT_LABEL,
@@ -85,7 +88,7 @@ impl Takeover {
     pub async fn prepare(
         session: &Session,
         client: &Client,
-        read: &Read,
+        read: &LoadedProject,
         request: &ApplyStackRequest,
         containers: &[Container],
     ) -> Result<Option<Self>, CliError> {
@@ -118,7 +121,7 @@ impl Takeover {
         &mut self,
         session: &Session,
         client: &Client,
-        read: &Read,
+        read: &LoadedProject,
         request: &ApplyStackRequest,
     ) -> Result<(), CliError> {
         // A signal does not cancel this loop: a container that is still stopping could not be started again.

@@ -1,0 +1,5 @@
+//! The descriptions of a deployment's changes.
+
+pub mod release_order;
+pub mod stack_changes;
+pub mod start_first;
