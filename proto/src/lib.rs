@@ -38,6 +38,7 @@ pub mod text_file;
 pub mod tls;
 pub mod tmpfs;
 pub mod traefik;
+pub mod whole_file;
 pub mod wire;
 
 pub use blocking::blocking;

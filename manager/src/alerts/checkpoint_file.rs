@@ -4,11 +4,11 @@ use manager_core::{
     alerts::checkpoint,
     state::{State, records::alerts::AlertChange},
 };
+use proto::whole_file;
 use std::{
     fs, io,
     path::{Path, PathBuf},
 };
-use storage::whole_file;
 use tokio::{sync::watch, task::spawn_blocking};
 use tracing::warn;
 

@@ -5,7 +5,6 @@
 //! * [`disk`]: ordered keys in named tables, written in atomic batches that are durable when they
 //!   return. [`disk::SledDisk`] is the real one; [`disk::MemDisk`] replaces it in simulations.
 //! * [`sealed`]: a disk wrapper that encrypts every value under one data key.
-//! * [`whole_file`]: atomic, durable writes of single files.
 //! * [`sabotage`]: fault injection for debug builds.
 //!
 //! **Invariant:** nothing is acknowledged before it has been synced to the device.
@@ -13,4 +12,3 @@
 pub mod disk;
 pub mod sabotage;
 pub mod sealed;
-pub mod whole_file;

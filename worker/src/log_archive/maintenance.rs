@@ -2,6 +2,7 @@
 
 use super::{LogArchive, create_private, if_exists, segment::Segment};
 use jiff::Timestamp;
+use proto::whole_file;
 use proto::{
     aligned_timer::nap,
     blocking,
@@ -14,7 +15,6 @@ use std::{
     sync::{Arc, PoisonError},
     time::{Duration, Instant},
 };
-use storage::whole_file;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use worker_core::log_retention::{ArchivedFile, limit_under_pressure, to_evict};

@@ -3,6 +3,7 @@
 //! Each block of whole lines is a zstd frame, so a search can seek, and needs one decompressor for all open files. A skippable
 //! frame (RFC 8878, 3.1.2) before it holds its compressed and original lengths, so `zstd -d` restores the original file.
 
+use proto::whole_file;
 use std::{
     fs::{self, File},
     io::{self, Read, Seek, SeekFrom},
@@ -10,7 +11,6 @@ use std::{
     os::unix::fs::FileExt,
     path::Path,
 };
-use storage::whole_file;
 use worker_runtime::logs::{Scanner, line_at};
 use zstd::{
     bulk::{Compressor, Decompressor},

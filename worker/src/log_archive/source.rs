@@ -1,12 +1,12 @@
 //! The record of which task wrote a log. It outlives the task, and decides who may read the log.
 
+use proto::whole_file;
 use proto::{
     model::{ServiceId, SlotKey, Task, TaskId, stack::stack_of},
     wire::LogSource,
 };
 use serde::{Deserialize, Serialize};
 use std::{fs, io, path::Path};
-use storage::whole_file;
 
 /// The version of a task's directory in the archive.
 const FORMAT: u32 = 1;

@@ -83,9 +83,7 @@ fn keep(path: &Path, chosen: &OwnSubnets) -> io::Result<()> {
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder)?;
     }
-    let new = path.with_extension("new");
-    fs::write(&new, serde_json::to_vec(chosen)?)?;
-    fs::rename(new, path)
+    proto::whole_file::write(path, &serde_json::to_vec(chosen)?)
 }
 
 #[cfg(test)]

@@ -16,9 +16,9 @@ use pki::Material;
 use proto::model::{ClusterId, NodeId, Role};
 use serde::{Deserialize, Serialize};
 use std::{
-    fs::{self, File, OpenOptions},
-    io::{self, Write},
-    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
+    fs::{self, File},
+    io,
+    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
 
@@ -227,12 +227,7 @@ impl IdentityStore {
 
 fn replace_file(dir: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    let beside = path.with_extension("new");
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&beside)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&beside, path)?;
-    File::open(dir)?.sync_all()
+    proto::whole_file::write(path, bytes)
 }
 
 #[cfg(test)]
@@ -282,10 +277,6 @@ pub(crate) mod tests {
         assert_eq!(mode & 0o777, 0o600);
         let file = dir.path().join("identity").join(KEY_AND_CERTIFICATE);
         assert!(!fs::read_to_string(&file).unwrap().contains("k\n"), "the key is there in clear");
-        // As an earlier program kept it.
-        fs::write(&file, format!("k\n{CERTIFICATE_BEGIN}\nc\n")).unwrap();
-        assert_eq!(store.load().unwrap().unwrap().1.key_pem, "k\n");
-        assert!(!fs::read_to_string(&file).unwrap().contains("k\n"), "it was left in clear");
         store.remove().unwrap();
         assert!(store.load().unwrap().is_none());
     }

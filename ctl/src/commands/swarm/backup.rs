@@ -8,7 +8,7 @@ use crate::{
     output::{backups, listing, sizes, times},
     terminal,
 };
-use ::daemon::backup::{BackupError, BackupKey, Header, KeyError, VerifyError, verify, whole_file};
+use ::daemon::backup::{BackupError, BackupKey, Header, KeyError, VerifyError, verify};
 use proto::wire::{
     ExportBackupRequest, GetBackupKeyRequest, ListBackupsRequest, ListBackupsResponse,
     ListVolumeBackupsResponse, RestoreBackupRequest, RestoreFromBucketRequest, RestoreOptions,
@@ -131,7 +131,8 @@ async fn export(session: &Session, path: &Path, with_images: bool) -> Result<(),
     };
     let mut pieces = started.map_err(CliError::cluster)?.into_inner();
     let failed = |source| BackupFault::Write { path: path.to_owned(), source };
-    let (mut file, mut header, mut written) = (whole_file::Writer::create(path).map_err(failed)?, None, 0);
+    let (mut file, mut header, mut written) =
+        (proto::whole_file::Writer::create(path).map_err(failed)?, None, 0);
     while let Some(piece) = pieces.message().await.map_err(CliError::cluster)? {
         if written == 0 {
             header = Some(Header::read(&piece.data));

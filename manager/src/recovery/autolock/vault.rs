@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
@@ -292,17 +291,7 @@ fn purpose((generation, version): Since) -> Vec<u8> {
 /// disk. (Disks that write elsewhere than they are told, as most that are made of flash, may still have it for a while.)
 pub(super) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let old = OpenOptions::new().write(true).open(path);
-    let beside = path.with_extension("new");
-    match fs::remove_file(&beside) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&beside)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&beside, path)?;
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(dir)?.sync_all()?;
+    proto::whole_file::write(path, bytes)?;
     if let Ok(old) = old
         && let Err(error) = wipe(old)
     {
@@ -323,6 +312,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
     use proto::testing::{damaged, read_frugally};
+    use std::os::unix::fs::OpenOptionsExt;
     use std::sync::LazyLock;
 
     fn lock(secret: &str) -> UnlockKey {

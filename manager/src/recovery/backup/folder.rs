@@ -1,7 +1,8 @@
 //! A manager's folder of backups.
 
-use super::{Header, file::HEADER_BYTES_MAX, whole_file};
+use super::{Header, file::HEADER_BYTES_MAX};
 use proto::model::{ClusterId, Timestamp};
+use proto::whole_file;
 use std::{
     fs::{self, DirBuilder, File},
     io::{self, Read},

@@ -26,7 +26,6 @@ pub use file::{BackupError, Header, open, seal};
 pub use folder::{Folder, Stored};
 pub use keeping::{begin_always, write_always, write_last};
 pub use service::BackupsService;
-pub use storage::whole_file;
 pub use verify::{Verified, VerifyError, verify};
 
 use crate::recovery::secret_key::{Purpose, SecretKey};

@@ -129,12 +129,10 @@ impl InstalledPlugins {
     /// Writes down what is known of one, in the place of what was.
     pub fn write(&self, plugin: &InstalledPlugin) -> Result<(), PluginsError> {
         let folder = self.0.join(&plugin.id);
-        let (path, new) = (folder.join(RECORD), folder.join("plugin.new"));
+        let path = folder.join(RECORD);
         let written = serde_json::to_vec(plugin).map_err(io::Error::from).and_then(|bytes| {
             fs::create_dir_all(&folder)?;
-            fs::write(&new, bytes)?;
-            File::open(&new)?.sync_all()?;
-            fs::rename(&new, &path)
+            proto::whole_file::write(&path, &bytes)
         });
         written.map_err(failed("write", &path))
     }

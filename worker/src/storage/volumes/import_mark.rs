@@ -3,14 +3,13 @@
 
 use serde::{Deserialize, Serialize};
 use std::{
-    fs::{self, File},
-    io::{self, Write},
+    fs::{self},
+    io::{self},
     path::Path,
     time::UNIX_EPOCH,
 };
 
 const FILE: &str = "import.json";
-const TEMPORARY: &str = ".import.json";
 
 /// The last import into a volume. This is a stored format.
 #[derive(Debug, Serialize, Deserialize)]
@@ -25,10 +24,10 @@ impl ImportMark {
     /// Atomically marks the volume in a directory as imported now.
     pub fn write(volume: &Path, stack: Option<&str>) -> io::Result<()> {
         let at = i64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(i64::MAX);
-        let mut file = File::create(volume.join(TEMPORARY))?;
-        file.write_all(&serde_json::to_vec(&Self { at, stack: stack.map(str::to_owned) })?)?;
-        file.sync_all()?;
-        fs::rename(volume.join(TEMPORARY), volume.join(FILE))
+        proto::whole_file::write(
+            &volume.join(FILE),
+            &serde_json::to_vec(&Self { at, stack: stack.map(str::to_owned) })?,
+        )
     }
 
     /// Returns the mark of the volume in a directory, if it has a readable one.

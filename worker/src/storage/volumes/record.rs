@@ -5,14 +5,13 @@ use proto::model::{VolumeDevice, VolumeOptions, VolumePlugin, project_files::DIG
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
-    io::{self, Write},
+    fs::{self},
+    io::{self},
     path::Path,
     time::SystemTime,
 };
 
 const FILE: &str = "volume.json";
-const NEW: &str = ".volume.json";
 
 /// What was said of a volume.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -62,11 +61,7 @@ impl Record {
 
     /// Writes it in the place of one that is there, whole or not at all.
     pub fn replace(&self, folder: &Path) -> io::Result<()> {
-        let new = folder.join(NEW);
-        let mut file = File::create(&new)?;
-        file.write_all(&serde_json::to_vec(self)?)?;
-        file.sync_all()?;
-        fs::rename(new, folder.join(FILE))
+        proto::whole_file::write(&folder.join(FILE), &serde_json::to_vec(self)?)
     }
 
     /// When it was written, if there is one.

@@ -16,10 +16,7 @@ use std::{
 };
 
 use image::{Image, unshare_mounts};
-use storage::{
-    disk::{Disk, DiskError, MemDisk, Op, SledDisk},
-    whole_file,
-};
+use storage::disk::{Disk, DiskError, MemDisk, Op, SledDisk};
 use workload::{META, Random, batch, contents};
 use writer::Writer;
 
@@ -191,7 +188,7 @@ fn a_file_that_was_written_keeps_its_name_over_a_power_cut() {
     with_own_mounts(|| {
         let mut image = Image::create(48);
         let path = image.disk.root().join("cluster.backup");
-        whole_file::write(&path, b"all of it").unwrap();
+        proto::whole_file::write(&path, b"all of it").unwrap();
         image.disk.cut_power().unwrap();
         image.disk.reboot().unwrap();
         assert_eq!(fs::read(path).unwrap(), b"all of it");

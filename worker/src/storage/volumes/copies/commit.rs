@@ -25,14 +25,13 @@ use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
     fs::{self, File},
-    io::{self, Write},
+    io::{self},
     path::{Path, PathBuf},
 };
 use tracing::error;
 use worker_files::remove_tree;
 
 const MARK: &str = "commit.json";
-const TEMPORARY_MARK: &str = ".commit.json";
 
 /// Fails if a container has the volume mounted, or is about to mount it.
 pub(super) type CheckUnused<'a> = &'a dyn Fn() -> Result<()>;
@@ -57,10 +56,7 @@ impl CommitMark {
     }
 
     pub fn write(&self, dir: &Path) -> io::Result<()> {
-        let mut file = File::create(dir.join(TEMPORARY_MARK))?;
-        file.write_all(&serde_json::to_vec(self)?)?;
-        file.sync_all()?;
-        rename_durably(&dir.join(TEMPORARY_MARK), &dir.join(MARK))
+        proto::whole_file::write(&dir.join(MARK), &serde_json::to_vec(self)?)
     }
 }
 
