@@ -29,7 +29,9 @@ fn sources(folder: &Path) -> Result<Vec<PathBuf>> {
         let path = entry?.path();
         if path.is_dir() {
             found.extend(sources(&path)?);
-        } else if path.to_string_lossy().contains("/tests/e2e") {
+        } else if path.to_string_lossy().contains("/tests/e2e")
+            && path.extension().is_some_and(|it| it == "rs")
+        {
             found.push(path);
         }
     }

@@ -69,6 +69,7 @@ mod many;
 mod membership;
 mod mesh;
 mod metrics;
+mod migration;
 mod monitoring;
 mod mounts;
 mod network;

@@ -155,7 +155,7 @@ fn sources(folder: &Path) -> Result<String> {
     let mut text = String::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        if path.ends_with("e2e/refusals/commands.rs") {
+        if path.ends_with("e2e/refusals/commands.rs") || path.extension().is_some_and(|it| it == "gz") {
             continue;
         }
         text += &if path.is_dir() { sources(&path)? } else { fs::read_to_string(&path)? };
