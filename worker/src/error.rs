@@ -10,9 +10,6 @@ use worker_runtime::RuntimeError;
 /// A failure to open or run a worker.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkerError {
-    /// The data of an older release cannot be migrated.
-    #[error("cannot migrate the data directory: fix the cause, and restart the daemon")]
-    Migrate(#[source] crate::storage::volumes::KeepError),
     /// The task store's database cannot be opened.
     #[error("cannot open this node's task store")]
     Disk(#[source] DiskError),

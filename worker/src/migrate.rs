@@ -1,6 +1,6 @@
 //! Migrations of a node's data directory. They are idempotent, and run before the agent.
 
-use crate::{error::WorkerError, storage::volumes::Volumes};
+use crate::storage::volumes::Volumes;
 use proto::{
     blocking,
     error_chain::Chain,
@@ -9,17 +9,18 @@ use proto::{
 use tracing::warn;
 
 /// Migrates the data of the `standalone` containers and of the `running` tasks.
-pub(crate) async fn run(
-    volumes: &Volumes,
-    standalone: Vec<TaskId>,
-    running: Vec<Task>,
-) -> Result<(), WorkerError> {
+pub(crate) async fn run(volumes: &Volumes, standalone: Vec<TaskId>, running: Vec<Task>) {
     mark_host_directories(volumes.clone(), running);
-    // A container must not start before this, or it would get empty volumes.
     let volumes = volumes.clone();
-    blocking(move || standalone.into_iter().try_for_each(|id| volumes.keep_of_task(id)))
-        .await
-        .map_err(WorkerError::Migrate)
+    blocking(move || {
+        for task in standalone {
+            // Only this container is affected: its start and its removal retry, and fail with the cause.
+            if let Err(error) = volumes.keep_of_task(task) {
+                warn!(%task, error = %Chain(&error), "cannot migrate anonymous volumes");
+            }
+        }
+    })
+    .await;
 }
 
 /// Adds the marks that versions before 0.4 did not write. The thread is detached, because a network mount may hang.

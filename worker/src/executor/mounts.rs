@@ -119,6 +119,7 @@ pub(super) fn resolve(
     let &MountRequest { task, container, layers, usage, volume_driver, .. } = request;
     let mut mounts = with_declared(request.mounts, request.image)?;
     if usage != VolumeUse::ServiceTask {
+        volumes.keep_of_task(task).map_err(VolumeError::from)?;
         mounts = name_anonymous(task, mounts, volume_driver);
         for mount in &mut mounts {
             // An existing volume keeps its driver.

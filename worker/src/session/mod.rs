@@ -39,6 +39,7 @@ use proto::{
         dispatcher_client::DispatcherClient, manager_message, replica_reports_client::ReplicaReportsClient,
     },
 };
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{
     collections::BTreeSet,
     future::Future,
@@ -145,6 +146,8 @@ pub(crate) struct Sessions {
     pub connector: Arc<dyn Connector>,
     /// What the node says of itself.
     pub description: NodeDescription,
+    /// Whether the last leader ran a release before 0.4.
+    pub is_leader_outdated: AtomicBool,
     /// For the back-off.
     pub jitter: Jitter,
     /// Takes what they say.
@@ -262,6 +265,10 @@ impl Sessions {
     }
 
     async fn register(&self, channel: Channel) -> Result<(Exchange, Line, Duration), SessionError> {
+        // Each registration would make the node ready, and get it tasks that never start.
+        if self.is_leader_outdated.load(Ordering::Relaxed) {
+            self.check_leader(&channel).await?;
+        }
         let mut client = DispatcherClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let (outbound, to_send) = mpsc::channel(OUTBOUND_MAX);
         let description = NodeDescription {
@@ -284,9 +291,7 @@ impl Sessions {
         let Registered { heartbeat_period_ms, generation, feature_level } =
             answered("accept the registration", registered(&mut inbound)).await??;
         if feature_level == 0 {
-            answered("report its version", check_leader(channel.clone()))
-                .await?
-                .map_err(SessionError::Refused)?;
+            self.check_leader(&channel).await?;
         }
         // A period of zero would leave no time for anything else.
         let heartbeat_period = Duration::from_millis(heartbeat_period_ms.max(1));
@@ -296,6 +301,17 @@ impl Sessions {
         let exchange = Exchange::new(self, channel, inbound, outbound, line.end.clone(), heartbeat_period);
         Ok((exchange, line, hold))
     }
+
+    /// Rejects a leader before 0.4, which sends no feature level either. It lacks this RPC, which stores no malformed report.
+    async fn check_leader(&self, channel: &Channel) -> Result<(), SessionError> {
+        let malformed = ReportReplicasRequest { report_json: "?".to_owned(), ..Default::default() };
+        let mut client = ReplicaReportsClient::new(channel.clone());
+        let response = answered("report its version", client.report_replicas(malformed)).await?;
+        let is_outdated = response
+            .is_err_and(|status| matches!(status.code(), Code::Unimplemented | Code::PermissionDenied));
+        self.is_leader_outdated.store(is_outdated, Ordering::Relaxed);
+        if is_outdated { Err(SessionError::Refused(OutdatedPeer("the leader").into())) } else { Ok(()) }
+    }
 }
 
 /// The first message of a manager: how often it wants to hear of us, and how often its cluster was founded anew.
@@ -303,17 +319,6 @@ async fn registered(inbound: &mut Streaming<ManagerMessage>) -> Result<Registere
     match inbound.message().await.map_err(SessionError::Refused)?.and_then(|message| message.kind) {
         Some(manager_message::Kind::Registered(registered)) => Ok(registered),
         _ => Err(SessionError::NotRegistered),
-    }
-}
-
-/// Rejects a leader before 0.4, which sends no feature level either. Only 0.4 has this RPC, and it stores no malformed report.
-async fn check_leader(channel: Channel) -> Result<(), Status> {
-    let malformed = ReportReplicasRequest { report_json: "?".to_owned(), ..Default::default() };
-    match ReplicaReportsClient::new(channel).report_replicas(malformed).await {
-        Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
-            Err(OutdatedPeer("the leader").into())
-        }
-        _ => Ok(()),
     }
 }
 

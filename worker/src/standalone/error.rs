@@ -4,6 +4,7 @@ use super::{PlaceError, publishing::PublishingError};
 use crate::{
     executor::{limits::LimitsError, provision::ProvisionError},
     ledger::LedgerError,
+    storage::volumes::KeepError,
 };
 use proto::model::{Problems, TaskId};
 use tonic::Code;
@@ -86,6 +87,9 @@ pub enum StandaloneError {
     /// Its shim or its cgroup rejected the operation.
     #[error(transparent)]
     Runtime(#[from] RunningError),
+    /// Its anonymous volumes cannot be kept.
+    #[error(transparent)]
+    Volumes(#[from] KeepError),
     /// It requests a device that the node does not have.
     #[error(transparent)]
     Device(#[from] UnknownDevice),
@@ -115,6 +119,7 @@ impl StandaloneError {
             | Self::Removing(_)
             | Self::OfService(_)
             | Self::OfPlugin(_)
+            | Self::Volumes(_)
             | Self::Device(_) => Code::FailedPrecondition,
             Self::Provision(_) | Self::Restart { .. } | Self::Runtime(_) | Self::Ledger(_) => Code::Internal,
             Self::Ended => Code::Unavailable,

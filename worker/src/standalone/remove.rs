@@ -60,6 +60,8 @@ impl StandaloneContainers {
         let (node, id) = (self.0.node.clone(), task.id);
         if with_volumes {
             blocking(move || node.volumes.remove_anonymous(&task, &node.ledger)).await;
+        } else {
+            blocking(move || node.volumes.keep_of_task(id)).await?;
         }
         self.return_leases_of(id).await;
         self.wish(LocalCommand::Remove(id)).await?;

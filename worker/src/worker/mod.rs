@@ -136,6 +136,7 @@ fn new_sessions(
 ) -> Sessions {
     let node = &handle.node;
     Sessions {
+        is_leader_outdated: false.into(),
         connector,
         description: surrounded(config.description.clone(), &config.network),
         jitter,

@@ -68,7 +68,7 @@ pub(super) async fn take_over(
     recover_volumes(&node).await;
     let running_tasks =
         tasks.iter().filter(|task| running.iter().any(|(id, _)| *id == task.id)).cloned().collect();
-    migrate::run(&node.volumes, standalone.keys().copied().collect(), running_tasks).await?;
+    migrate::run(&node.volumes, standalone.keys().copied().collect(), running_tasks).await;
     reopen_dns_servers(&node, &tasks, &running).await;
 
     let task_of = |id: TaskId| tasks.iter().find(|task| task.id == id).cloned();

@@ -75,6 +75,9 @@ impl Volumes {
     /// Removes the anonymous volumes of an exited standalone container, including those from `--volumes-from`, unless
     /// another container uses them or a service has. Logs its failures. Blocking.
     pub(crate) fn remove_anonymous(&self, task: &Task, ledger: &Ledger) {
+        if let Err(error) = self.keep_of_task(task.id) {
+            warn!(task = %task.id, error = %Chain(&error), "cannot remove anonymous volumes");
+        }
         let volumes = NamedVolumes(self.clone());
         // The last one first, so that `mounted_by` finds the remaining ones after a crash.
         for (name, mount) in self.mounted_by(task).into_iter().rev() {

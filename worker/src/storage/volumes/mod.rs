@@ -148,6 +148,8 @@ pub(crate) enum VolumeError {
     Several { name: String, plugins: String },
     #[error(transparent)]
     Plugin(#[from] PluginError),
+    #[error(transparent)]
+    Keep(#[from] KeepError),
     #[error("cannot share the anonymous volumes of task {owner}; check that the task still exists")]
     Hold { owner: TaskId, source: io::Error },
     #[error("cannot remove the task's anonymous volumes in `{path}`")]
