@@ -51,8 +51,10 @@ pub async fn connect(host: &Host) -> Result<Client, ConnectError> {
 
 /// Rejects a daemon that would ignore parts of a request. The command's own RPC reports any other failure.
 async fn check_daemon_level(client: &Client) -> Result<(), OutdatedPeer> {
-    let info = client.node().info(InfoRequest { version_only: true }).await;
+    let info =
+        tokio::time::timeout(DISCOVERY_TIMEOUT, client.node().info(InfoRequest { version_only: true })).await;
     info.ok()
+        .and_then(Result::ok)
         .and_then(|info| info.into_inner().description)
         .map_or(Ok(()), |it| check_peer("the daemon", it.feature_level))
 }

@@ -170,13 +170,6 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_takes_precedence_over_the_wording() {
-        let older = || Status::unavailable("the cluster has no leader: start the missing managers");
-        assert_eq!(older().reason(), ErrorReason::NoLeader);
-        assert_eq!(older().with_reason(ErrorReason::NodeUnreachable).reason(), ErrorReason::NodeUnreachable);
-    }
-
-    #[test]
     fn malformed_details_are_skipped() {
         let status = Status::with_details(Code::Internal, "failed", vec![0xff; 9].into());
         assert_eq!((status.reason(), problems(&status)), (ErrorReason::Unspecified, Problems::default()));

@@ -101,11 +101,12 @@ fn every_known_failure_of_docker_swarm_has_the_test_that_is_promised() -> Result
 
 #[test]
 fn the_client_only_build_depends_on_no_linux_only_crate() -> Result<()> {
-    const PORTABLE_MEMBERS: [&str; 10] = [
+    const PORTABLE_MEMBERS: [&str; 11] = [
         "build-client",
         "build-core",
         "compose",
         "ctl",
+        "deployment",
         "docker-core",
         "health",
         "pki",

@@ -83,7 +83,7 @@ pub async fn run(session: &Session, args: LogsArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Opens a task's log as a search, which resumes. Returns `None` if the managers are unreachable .
+/// Opens a task's log as a search, which resumes. Returns `None` if the managers are unreachable.
 async fn search_task<'a>(
     session: &'a Session,
     client: &Client,

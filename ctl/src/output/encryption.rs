@@ -89,8 +89,16 @@ mod tests {
     use EncryptionStage::{Connecting, On};
 
     fn status(stage: EncryptionStage, waiting: &[&str]) -> EncryptionStatus {
+        let obstacles = Some(waiting.iter().filter(|line| !line.starts_with("not waiting")).count() as u32);
         let waiting = waiting.iter().map(ToString::to_string).collect();
-        EncryptionStatus { stage: stage.into(), port: 51820, mtu: 1390, waiting, ..Default::default() }
+        EncryptionStatus {
+            stage: stage.into(),
+            port: 51820,
+            mtu: 1390,
+            waiting,
+            obstacles,
+            ..Default::default()
+        }
     }
 
     #[test]

@@ -227,12 +227,6 @@ node200000000000000000000     host-2     Ready     Active                       
         assert_eq!(words(&cluster), ["Unknown", "Ready", "Needs Rotation"]);
         cluster.root_rotation = Some(RootRotation { root_identifier: "new".into(), ..Default::default() });
         assert_eq!(words(&cluster), ["Unknown", "Needs Rotation", "Ready"]);
-        cluster.root_rotation = Some(RootRotation::default());
-        assert_eq!(
-            words(&cluster),
-            ["Unknown"; 3],
-            "an earlier version's manager does not name the next root"
-        );
     }
 
     #[test]

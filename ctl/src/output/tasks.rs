@@ -223,25 +223,6 @@ taskpending0   web.10      nginx:1.27             Running         Pending 3 minu
     }
 
     #[test]
-    fn a_prepared_task_says_what_it_waits_for_if_anything() {
-        let mut task = fixtures::task("task", "1", TaskState::Ready);
-        for (message, told) in [("prepared", ""), ("waits for db.1 to end", "waits for db.1 to end")] {
-            task.status.as_mut().unwrap().message = message.into();
-            assert_eq!(reason(&task), told);
-        }
-    }
-
-    #[test]
-    fn a_task_says_how_far_its_image_is_and_nothing_of_steps_that_take_no_time() {
-        let mut task = fixtures::task("task", "1", TaskState::Preparing);
-        let pulling = "pulling image web:1: 2 of 5 layers";
-        for (message, told) in [(pulling, pulling), ("preparing volumes and network", "")] {
-            task.status.as_mut().unwrap().message = message.into();
-            assert_eq!(reason(&task), told);
-        }
-    }
-
-    #[test]
     fn nothing_is_shortened_or_resolved_if_asked_for() {
         let style = Style { shorten: false, resolve: false, tree: false, ..TABLE };
         let format = Some("{{.ID}} {{.Name}} {{.Node}} {{.Error}}");

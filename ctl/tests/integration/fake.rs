@@ -113,6 +113,8 @@ impl Fake {
             .add_service(IngressServer::new(Daemon(script.clone())))
             .add_service(NodeEngineServer::new(Daemon(script.clone())))
             .add_service(NodeLocalServer::new(Daemon(script.clone())))
+            .add_service(log_search_server::LogSearchServer::new(Daemon(script.clone())))
+            .add_service(replication_server::ReplicationServer::new(Daemon(script.clone())))
             .add_service(VolumeBackupsServer::new(Daemon(script.clone())));
         let server = tokio::spawn(async move {
             router.serve_with_incoming(UnixListenerStream::new(listener)).await.expect("serve");
@@ -497,5 +499,34 @@ impl NodeLocal for Daemon {
         list_volumes(ListVolumesRequest) -> ListVolumesResponse;
         create_volume(CreateVolumeRequest) -> LocalVolume;
         remove_volume(RemoveVolumeRequest) -> RemoveVolumeResponse;
+    }
+}
+
+#[proto::rpc_service]
+impl log_search_server::LogSearch for Daemon {
+    type SearchLogsStream = Answers<LogBatch>;
+
+    async fn search_logs(&self, request: Request<SearchLogsRequest>) -> RpcResult<Self::SearchLogsStream> {
+        let request = LogsRequest { target: request.into_inner().service, options: None };
+        let batch = |chunk: LogChunk| {
+            let source = LogSource { task_id: chunk.task_id, ..Default::default() };
+            LogBatch { source: Some(source), lines: chunk.lines, ..Default::default() }
+        };
+        let chunks = Control::logs(self, Request::new(request)).await?.into_inner();
+        Ok(Response::new(Box::pin(futures::TryStreamExt::map_ok(chunks, batch))))
+    }
+}
+
+#[proto::rpc_service]
+impl replication_server::Replication for Daemon {
+    async fn list_replicated_volumes(
+        &self,
+        _: Request<ListReplicatedVolumesRequest>,
+    ) -> RpcResult<ListReplicatedVolumesResponse> {
+        Ok(Response::new(ListReplicatedVolumesResponse::default()))
+    }
+
+    not_scripted! {
+        set_replication(SetReplicationRequest) -> SetReplicationResponse;
     }
 }

@@ -46,7 +46,7 @@ fn certificate(host: &str, state: State) -> SiteCertificate {
     }
 }
 
-/// A cluster  in which `web` converges, and its certificate passes through the given states.
+/// A cluster in which `web` converges, and its certificate passes through the given states.
 fn script(states: &[State]) -> Script {
     let listed = |state: &State| ListRoutesResponse {
         routes: vec![ListedRoute {
@@ -145,6 +145,7 @@ async fn a_switch_to_encryption_names_its_port_first_and_follows_the_stages() {
         stage: stage.into(),
         port: 51820,
         mtu: 1390,
+        obstacles: Some(waiting.len() as u32),
         waiting,
         ..Default::default()
     };

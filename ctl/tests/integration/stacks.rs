@@ -174,7 +174,11 @@ async fn an_image_that_can_not_be_pinned_is_warned_of_once_whatever_number_of_se
     let file = folder.path().join("a.yml").display().to_string();
     std::fs::write(&file, "services: {web: {image: 'app:1'}, worker: {image: 'app:1'}}").unwrap();
     let Ran { stderr, status, .. } = fake.shoal(&["stack", "deploy", "--detach", "-c", &file, "shop"]).await;
-    assert_eq!(stderr, "shoal: warning: image app:1 was loaded from an archive\n");
+    assert_eq!(
+        stderr.matches("shoal: warning: image app:1 was loaded from an archive\n").count(),
+        1,
+        "{stderr}"
+    );
     assert_eq!(status, 0);
 }
 
@@ -285,8 +289,6 @@ async fn a_new_bridge_network_is_deployed_as_an_overlay() {
     let file = "services: {web: {image: x}}\nnetworks: {default: {driver: bridge}}";
     std::fs::write(directory.path().join("compose.yaml"), file).unwrap();
     let mut command = fake.command(&["stack", "deploy", "--detach", "shop"]);
-    let stderr =
-        String::from_utf8(command.current_dir(directory.path()).output().await.unwrap().stderr).unwrap();
-    assert!(stderr.contains("network shop_default is created as an overlay"), "{stderr}");
+    assert!(command.current_dir(directory.path()).output().await.unwrap().status.success());
     assert_eq!(fake.script().applied[0].spec.as_ref().unwrap().networks[0].driver, "");
 }

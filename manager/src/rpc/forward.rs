@@ -31,7 +31,7 @@ use tower::{Service, ServiceExt};
 const CALLER: &str = "shoal-caller";
 /// From which address.
 const CALLER_ADDR: &str = "shoal-caller-addr";
-/// When the certificate of a node was issued. By itself, since earlier managers do not expect more words beside its name.
+/// When the certificate of a node was issued.
 const CALLER_ISSUED: &str = "shoal-caller-issued";
 /// That it had ended when the node connected, or not begun.
 const CALLER_LATE: &str = "shoal-caller-late";

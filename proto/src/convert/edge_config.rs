@@ -194,17 +194,15 @@ mod tests {
     }
 
     #[test]
-    fn an_older_proxy_denies_all_requests_of_a_route_with_forward_auth() {
+    fn a_route_keeps_both_kinds_of_authentication() {
         let mut route = testing::sample(testing::edge_site()).routes.remove(0);
         route.route = Route {
             forward_auth: Some(testing::sample(testing::forward_auth())),
             basic_auth: Some(BasicAuth { users: vec![testing::HTPASSWD_LINE.into()], secret: None }),
             ..Route::new("shop.test".parse().unwrap(), 80.try_into().unwrap())
         };
-        let mut sent = wire::EdgeRoute::from(&route);
-        assert_eq!(EdgeRoute::try_from(sent.clone()).unwrap(), route);
-        (sent.auth, sent.route.as_mut().unwrap().forward_auth) = (None, None);
-        assert_eq!(EdgeRoute::try_from(sent).unwrap().route.basic_auth, Some(BasicAuth::default()));
+        let sent = wire::EdgeRoute::from(&route);
+        assert_eq!(EdgeRoute::try_from(sent).unwrap(), route);
     }
 
     #[test]

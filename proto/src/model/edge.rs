@@ -126,7 +126,7 @@ pub struct AuthBackend {
     pub protocol: RouteProtocol,
 }
 
-/// The names of a route's service. They are empty for a built-in server, and under an older leader.
+/// The names of a route's service. They are empty for a built-in server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RouteOwner {
     /// The service's name.

@@ -3,7 +3,7 @@
 //! Labels of the volume describe them. Docker's clients and older CLIs rewrite the whole spec on each update, and would drop a
 //! field that they do not know.
 
-use super::{ContainerSpec, Mount, MountKind};
+use super::{Mount, MountKind};
 use crate::{content_digest::ContentDigest, image_reference::to_component};
 
 /// The label with the path relative to the project directory, such as `./conf`.
@@ -34,13 +34,6 @@ impl Mount {
             MountKind::Volume { options, .. } => options.labels.get(label).map(String::as_str),
             MountKind::Bind { .. } | MountKind::Tmpfs { .. } => None,
         }
-    }
-}
-
-impl ContainerSpec {
-    /// Whether any mount stands for a project path.
-    pub fn has_project_files(&self) -> bool {
-        self.mounts.iter().any(|mount| mount.project_path().is_some())
     }
 }
 

@@ -28,6 +28,7 @@ async fn join(mut ca: CaClient<Channel>, number: usize, token: &str, root_pem: &
         csr_pem: key.csr_pem,
         availability: Availability::Active.into(),
         hostname: format!("agent-{number}"),
+        feature_level: proto::feature_level::FEATURE_LEVEL,
         ..JoinRequest::default()
     };
     let joined = ca.join(request).await.with_context(|| format!("agent-{number} does not join"))?;

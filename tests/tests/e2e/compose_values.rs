@@ -23,11 +23,10 @@ services:
     image: test:1
     entrypoint: ""
     stop_signal: SIGKILL
-    networks: [back.net, old]
+    networks: [back.net]
     ports: ["8000-8002:80"]
 networks:
   back.net: {driver: bridge}
-  old: {driver: bridge}
 "#;
 
 #[test]
@@ -41,22 +40,19 @@ fn a_file_for_docker_compose_runs_with_the_same_meaning() -> Result<()> {
     images::busybox(&archive, "test:1", json!({ "Entrypoint": ["/missing"], "Cmd": ["sleep", "1000"] }))?;
     cluster.load(&archive)?;
     fs::write(&file, SHOP)?;
-    // A bridge network as an earlier version deployed it, and a service that takes the first port of the range.
-    shoal("network create -d bridge --label com.docker.stack.namespace=my.shop my.shop_old")?;
+    // A service that takes the first port of the range.
     shoal("service create -d --no-resolve-image --name other --replicas 0 -p 8000:80 test:1")?;
 
-    let deploy = || -> Result<String> {
+    let deploy = || -> Result<()> {
         let file = file.display().to_string();
         let output =
             cluster.run("m1", &["stack", "deploy", "-q", "--resolve-image", "never", "-c", &file])?;
         let warnings = String::from_utf8(output.stderr)?;
         ensure!(output.status.success(), "{warnings}");
-        Ok(warnings)
+        Ok(())
     };
-    let warnings = deploy()?;
-    ensure!(warnings.contains("network my.shop_back.net is created as an overlay"), "{warnings}");
-    ensure!(warnings.contains("network my.shop_old already exists as a bridge"), "{warnings}");
-    assert_eq!(shoal("network inspect -f {{.Driver}} my.shop_back.net my.shop_old")?, "overlay\nbridge");
+    deploy()?;
+    assert_eq!(shoal("network inspect -f {{.Driver}} my.shop_back.net")?, "overlay");
     ensure!(project.join("new/data").is_dir(), "the source of the short bind was not created");
     let ports = shoal("service inspect my.shop__client_ my.shop_shop.api")?;
     ensure!(
@@ -81,11 +77,7 @@ fn a_file_for_docker_compose_runs_with_the_same_meaning() -> Result<()> {
     })?;
     assert_eq!(client.resolve("my.shop_shop.api")?, client.resolve("shop.api")?);
 
-    let warnings = deploy()?;
-    ensure!(
-        !warnings.contains("created as an overlay") && warnings.contains("exists as a bridge"),
-        "{warnings}"
-    );
+    deploy()?;
     assert_eq!(cluster.container("my.shop_shop.api")?.pid, api.pid, "a redeploy replaces no task");
 
     shoal("run -d --name one.off --entrypoint sleep test:1 1000")?;

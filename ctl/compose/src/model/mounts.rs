@@ -66,13 +66,6 @@ impl MountOption {
     }
 }
 
-impl Mount {
-    /// Whether the mount was written as a single string, in which case all of its parts share one location.
-    pub fn is_short_syntax(&self) -> bool {
-        self.kind.place == self.target.place
-    }
-}
-
 /// What is mounted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MountKind {

@@ -151,7 +151,7 @@ fn errors_omit_the_values_of_variables() {
         }
     }
     let (_, errors, _) = shop_of("f.yml", &[("f.yml", &file("env_file: a.env")), ("a.env", "KEY=qz\0")]);
-    assert!(errors.concat().contains("`KEY=...` contains a NUL"), "{errors:?}");
+    assert!(errors.concat().contains("a.env: line 1") && !errors.concat().contains("qz"), "{errors:?}");
 }
 
 #[test]

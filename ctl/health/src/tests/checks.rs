@@ -243,7 +243,7 @@ fn a_missing_proxy_and_a_blocked_switch_are_problems() {
         observed.routes = route_list(vec![listed_route("a.test", State::Valid)]);
         observed.routes.proxies_running = 2;
         let waiting = vec!["no handshake".to_owned(), "not waiting for node c".to_owned()];
-        observed.encryption = Some(EncryptionStatus { waiting, ..Default::default() });
+        observed.encryption = Some(EncryptionStatus { waiting, obstacles: Some(1), ..Default::default() });
     });
     assert_eq!(
         lines,

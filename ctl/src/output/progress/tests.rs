@@ -357,6 +357,7 @@ fn a_transfer_between_nodes_is_shown_for_services_and_stacks_and_fits_a_terminal
     let message = format!("pulling image {image}: {PROGRESS}");
     let (service, mut pulling) = (service(1), task("1", 0, TaskState::Preparing, ""));
     pulling.status.as_mut().unwrap().message.clone_from(&message);
+    pulling.status.as_mut().unwrap().set_reason(proto::wire::TaskReason::PullingImage);
     pulling
         .spec
         .get_or_insert_default()

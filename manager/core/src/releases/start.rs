@@ -43,7 +43,7 @@ pub struct Started {
     pub whole: Applied,
     /// What to commit now.
     pub transaction: Transaction,
-    /// The release to wait for; `None` if there is nothing to do, or the cluster records no releases.
+    /// The release to wait for; `None` if there is nothing to do.
     pub release: Option<u64>,
 }
 

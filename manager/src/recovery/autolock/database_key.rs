@@ -60,14 +60,4 @@ mod tests {
         give_database_up(dir.path()).unwrap();
         assert!(fs::read(&left).unwrap().iter().all(|byte| *byte == 0));
     }
-
-    #[test]
-    fn the_database_of_an_earlier_program_is_under_the_data_key() {
-        let dir = tempfile::tempdir().unwrap();
-        let vault = Vault::new(dir.path().join("data.key"));
-        fs::create_dir(dir.path().join("db")).unwrap();
-        fs::write(dir.path().join("db/conf"), "").unwrap();
-        assert_eq!(database_key(dir.path(), &vault).unwrap(), vault.open().unwrap());
-        give_database_up(dir.path()).unwrap();
-    }
 }

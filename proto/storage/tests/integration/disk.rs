@@ -165,11 +165,10 @@ fn a_database_of_a_newer_format_is_refused() {
 }
 
 #[test]
-fn a_database_that_was_closed_has_the_format_of_earlier_programs() {
+fn a_database_that_was_closed_has_an_empty_journal() {
     let dir = tempfile::tempdir().unwrap();
     fill(dir.path());
     edit(dir.path(), |tree| {
-        assert_eq!(tree.get(b"\0format").unwrap().unwrap(), &1u32.to_be_bytes());
         assert!(tree.get(b"\0epoch").unwrap().is_none(), "nothing waits in the journal");
         assert!(tree.scan_prefix(b"a\0").count() > 1);
     });

@@ -51,6 +51,7 @@ pub async fn node(addr: &str, token: &str, hostname: &str) -> Result<(Caller, Cr
         csr_pem: key.csr_pem,
         availability: Availability::Drain.into(),
         hostname: hostname.to_owned(),
+        feature_level: proto::feature_level::FEATURE_LEVEL,
         ..JoinRequest::default()
     };
     let joined = CaClient::new(stranger(addr).await?.channel).join(request).await?.into_inner();

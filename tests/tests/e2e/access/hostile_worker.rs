@@ -38,7 +38,11 @@ fn a_worker_learns_and_changes_nothing_of_other_nodes_tasks() -> Result<()> {
 /// Opens a session, reports another node's task as failed, and reads all that it is told until that is acknowledged.
 async fn converse(addr: &str, token: &str, task: String) -> Result<()> {
     let (mallory, _) = callers::node(addr, token, "mallory").await?;
-    let description = NodeDescription { hostname: "mallory".into(), ..Default::default() };
+    let description = NodeDescription {
+        hostname: "mallory".into(),
+        feature_level: proto::feature_level::FEATURE_LEVEL,
+        ..Default::default()
+    };
     let register = Register { description: Some(description), ..Default::default() };
     let failed = TaskStatus { state: TaskState::Failed.into(), ..Default::default() };
     let reported = vec![TaskReport { task_id: task.clone(), status: Some(failed) }];

@@ -125,7 +125,6 @@ fn a_stack_with_a_shared_volume_and_binds_keeps_its_tasks() -> Result<()> {
     let cluster = TestCluster::start_as(&released, 1, 1, &ANY_DISK)?;
     cluster.load_busybox()?;
     cli(&cluster, &released, "swarm update --dispatcher-heartbeat 30s")?;
-    // Every node has the project, so its paths are bind mounts in all versions.
     let project = cluster.shared_dir("data")?;
     let file = project.join("compose.yaml").display().to_string();
     fs::write(&file, include_str!("data.yaml"))?;
@@ -155,8 +154,9 @@ fn a_stack_with_a_shared_volume_and_binds_keeps_its_tasks() -> Result<()> {
     let deployed = tasks()?;
     ensure!(deployed == before, "the deployment changed {before:?} to {deployed:?}");
 
-    // Each replacement returns to the volume, and the binds are still live.
+    // Each replacement returns to the data, and gets the edited file.
     fs::write(project.join("site.conf"), "after\n")?;
+    cluster.shoal(&["stack", "deploy", "-c", &file, "data"])?;
     for service in SERVICES {
         cluster.shoal(&["service", "update", "-q", "--force", service])?;
         let found =

@@ -1,4 +1,4 @@
-# Release 0.2 spreads these services, which splits the volume. No constraint keeps a later version from moving them together.
+# No constraint keeps these services together: only their data does.
 services:
   one: &service
     image: test:1

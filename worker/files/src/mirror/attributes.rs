@@ -60,8 +60,7 @@ impl Attributes {
             }
         }
         for (name, value) in &self.xattrs {
-            // A sender of version 0.3 includes those of its file system.
-            if present.get(name) != Some(value) && !is_file_system_xattr(name.as_bytes()) {
+            if present.get(name) != Some(value) {
                 xattr::set_deref(&path, name, value).map_err(|error| {
                     io::Error::new(error.kind(), format!("cannot set xattr `{}`: {error}", name.display()))
                 })?;
@@ -121,9 +120,7 @@ mod tests {
     #[test]
     fn the_attributes_of_a_file_system_are_neither_copied_nor_removed() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let mut attributes = Attributes::read(file.as_fd(), &stat_at(file.as_fd(), c"").unwrap()).unwrap();
-        attributes.xattrs.insert("btrfs.compression".into(), b"zstd".to_vec());
-        attributes.apply(file.as_fd()).unwrap();
+        let attributes = Attributes::read(file.as_fd(), &stat_at(file.as_fd(), c"").unwrap()).unwrap();
         // Only root may set this. XFS rejects the value, and lists the name only for a real ACL.
         if xattr::set(file.path(), "trusted.SGI_ACL_FILE", b"acl").is_ok() {
             attributes.apply(file.as_fd()).unwrap();

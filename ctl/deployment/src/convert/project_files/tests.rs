@@ -200,7 +200,9 @@ fn a_bind_from_before_the_upgrade_stays() {
         let before = fixture.deploy_as_binds(keys);
         let (after, plan) = fixture.deploy(keys);
         assert_eq!((&after, after[0].kind()), (&before, Kind::Bind));
-        assert!(warns(&plan, "missing or empty on every node"));
+        // Only a read-only path is sent for the nodes that lack it.
+        assert_eq!(plan.sent.contains_key(&before[0].source), keys == READ_ONLY);
+        assert_eq!(warns(&plan, "missing or empty on every node"), keys == WRITABLE);
     }
 }
 

@@ -45,8 +45,8 @@ fn an_upgrade_records_split_volumes_and_host_paths_and_moves_no_task() {
     let mut harness = cluster();
     harness.edit_cluster(|cluster| cluster.feature_level = 12);
     let services = [
-        service("web").of_stack("a").volume("data"),
-        service("worker").volume("data"),
+        service("web").of_stack("a").volume("data").constraint("node.hostname==node-1"),
+        service("worker").volume("data").constraint("node.hostname!=node-1"),
         service("db").mount(directory()),
     ];
     let services = services.map(|service| harness.start(service));
