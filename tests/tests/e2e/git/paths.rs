@@ -88,9 +88,14 @@ fn the_cli_a_pasted_file_and_a_repository_give_the_same_specs() -> Result<()> {
     paste(&cluster, &token, false)?;
     check("a pasted file")?;
 
-    let output = follow_with_key(&cluster, &["app", &server.url], |key, _| server.authorize(key))?;
+    // Without a user, a run is limited to its stack, and its specs record that.
+    let output =
+        follow_with_key(&cluster, &["--user", "ada", "app", &server.url], |key, _| server.authorize(key))?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     await_run(&cluster, "app", &commit, "succeeded")?;
     compare("a Git run")?;
+    shoal(&cluster, "stack rm app")?;
+    shoal(&cluster, "swarm update --dashboard none")?;
+    drop(server);
     cluster.finish()
 }
