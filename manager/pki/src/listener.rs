@@ -9,7 +9,7 @@ use crate::{
 };
 use futures::{
     Stream, StreamExt,
-    future::{AbortHandle, Abortable},
+    future::{AbortHandle, Abortable, BoxFuture, MaybeDone},
     stream::FuturesUnordered,
 };
 use proto::h2_coalesce::CoalescingStream;
@@ -77,12 +77,21 @@ pub struct Connection {
     /// Nodes need none.
     _seat: Option<Permit>,
     _kept: Option<Box<dyn Any + Send>>,
+    /// Reads fail once this has completed.
+    closed: Option<MaybeDone<BoxFuture<'static, ()>>>,
 }
 
 impl Connection {
     /// Who is at the other end.
     pub fn peer(&self) -> &PeerInfo {
         &self.peer
+    }
+
+    /// Makes the connection fail when `closed` completes.
+    #[must_use]
+    pub fn until(mut self, closed: impl Future<Output = ()> + Send + 'static) -> Self {
+        self.closed = Some(MaybeDone::Future(Box::pin(closed)));
+        self
     }
 
     /// Keeps something for as long as the connection lasts.
@@ -210,7 +219,7 @@ impl House {
         let ends = longest.map(|longest| Box::pin(tokio::time::sleep(longest)));
         let peer = PeerInfo { addr, identity, known: Known::default() };
         let stream = CoalescingStream::new(stream);
-        Some(Connection { stream, peer, ends, _seat: seat, _kept: None })
+        Some(Connection { stream, peer, ends, _seat: seat, _kept: None, closed: None })
     }
 }
 
@@ -228,6 +237,9 @@ impl AsyncRead for Connection {
         cx: &mut task::Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> task::Poll<io::Result<()>> {
+        if self.closed.as_mut().is_some_and(|closed| Pin::new(closed).poll(cx).is_ready()) {
+            return task::Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
         if self.ends.as_mut().is_some_and(|ends| ends.as_mut().poll(cx).is_ready()) {
             if !self.peer.known.get() || matches!(self.peer.identity, Some(Identity::Late(_))) {
                 return task::Poll::Ready(Err(io::ErrorKind::TimedOut.into()));

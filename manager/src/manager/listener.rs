@@ -6,6 +6,7 @@ use pki::{Credentials, Identity, NodeIdentity};
 use proto::model::Role;
 use std::time::Duration;
 use tokio::{net::TcpListener, sync::oneshot};
+use tokio_util::sync::CancellationToken;
 use tonic::{service::Routes, transport::Server};
 use tracing::warn;
 
@@ -17,7 +18,7 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// tens of thousands of nodes.
 const STREAMS_MAX: u32 = 100_000;
 
-/// Serves RPCs until the sender of `stopped` is dropped.
+/// Serves RPCs until the sender of `stopped` is dropped, and waits for those in flight. Dropping the future closes their connections.
 pub(super) async fn serve(
     listener: TcpListener,
     credentials: Credentials,
@@ -27,13 +28,17 @@ pub(super) async fn serve(
 ) {
     // The auth layer owns the services, so the server's own routes are empty.
     let layer = tower::layer::layer_fn(move |_: Routes| auth.clone());
-    let incoming =
-        pki::incoming(listener, credentials).map_ok(|connection| match connection.peer().identity {
-            Some(Identity::Node(NodeIdentity { node, role: Role::Manager, .. })) => {
-                connection.keeping(failure_detector.called_by(node))
-            }
-            _ => connection,
-        });
+    // tonic serves each connection in a task of its own, which would keep forwarding sessions after a demotion.
+    let aborted = CancellationToken::new();
+    let _aborts_with_the_future = aborted.clone().drop_guard();
+    let connections = pki::incoming(listener, credentials)
+        .map_ok(move |connection| connection.until(aborted.clone().cancelled_owned()));
+    let incoming = connections.map_ok(|connection| match connection.peer().identity {
+        Some(Identity::Node(NodeIdentity { node, role: Role::Manager, .. })) => {
+            connection.keeping(failure_detector.called_by(node))
+        }
+        _ => connection,
+    });
     let served = Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_PERIOD))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
