@@ -63,7 +63,7 @@ class Cluster:
 
     def down(self):
         """Removes the cluster."""
-        self.command("down", "--name", self.name, timeout=180)
+        self.command("down", "--force", "--name", self.name, timeout=180)
 
     def command(self, *words, timeout):
         """Runs the program and returns what it prints."""

@@ -40,7 +40,7 @@ class ImageCluster:
             yield
         finally:
             # Removing millions of files takes minutes.
-            self.base.command("down", "--name", self.base.name, timeout=TIMEOUT)
+            self.base.command("down", "--force", "--name", self.base.name, timeout=TIMEOUT)
 
     def enter(self, node: str) -> list[str]:
         """Returns the prefix that runs a command in the network namespace of a node, or of the `fabric`."""

@@ -26,6 +26,7 @@ pub mod htpasswd;
 pub mod http_path;
 pub mod http_proxy;
 pub mod image_reference;
+pub mod kept_volumes;
 pub mod log_cursor;
 pub mod log_lines;
 pub mod model;

@@ -72,7 +72,7 @@ class Cluster:
         run(SHOAL, "up", "--name", self.NAME, "--separate-images", *options, env=self.env)
 
     def down(self):
-        run(SHOAL, "down", "--name", self.NAME, env=self.env)
+        run(SHOAL, "down", "--force", "--name", self.NAME, env=self.env)
 
     @contextlib.contextmanager
     def network(self):

@@ -78,6 +78,18 @@ pub async fn down(options: DownOptions, progress: &(dyn Fn(&str) + Send + Sync))
     Ok(Down::Removed)
 }
 
+/// Returns the volumes with files that [`down`] would delete, other than retired copies. Blocking.
+pub fn volumes_with_data(options: &DownOptions) -> Vec<String> {
+    let nodes = folders::node_names(&options.roots).unwrap_or_default();
+    let dirs = nodes.iter().flat_map(|node| std::fs::read_dir(options.roots.node_data(node).join("volumes")));
+    let has_data = |dir: &std::fs::DirEntry| {
+        std::fs::read_dir(dir.path().join("_data")).is_ok_and(|mut it| it.next().is_some())
+    };
+    let names =
+        dirs.flatten().flatten().filter(has_data).map(|dir| dir.file_name().to_string_lossy().into_owned());
+    BTreeSet::from_iter(names.filter(|name| !proto::model::retired::is_retired(name))).into_iter().collect()
+}
+
 /// A damaged record tells nothing, and must not keep its cluster from being removed.
 fn readable(record: Result<Option<Record>, RecordError>) -> Result<Option<Record>, RecordError> {
     match record {

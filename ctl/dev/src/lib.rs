@@ -48,7 +48,7 @@ pub use cluster::Cluster;
 pub use daemon::DaemonError;
 pub use data_path::DataPathError;
 pub use disk_image::{DiskImage, DiskImageError};
-pub use down::{Down, down};
+pub use down::{Down, down, volumes_with_data};
 pub use error::Error;
 pub use fabric::FabricError;
 pub use folders::FolderError;

@@ -6,7 +6,10 @@ use docker_core::{
     volume::{self, InspectedVolume, VolumeBody},
 };
 use http::StatusCode;
-use proto::wire::{ListVolumesRequest, LocalVolume, RemoveVolumeRequest};
+use proto::{
+    model::retired::is_retired,
+    wire::{ListVolumesRequest, LocalVolume, RemoveVolumeRequest},
+};
 use serde::Serialize;
 use tonic::Code;
 
@@ -25,7 +28,7 @@ pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
     let filters = call.query.filters(FILTERS)?;
     filters.flag("dangling")?;
     let mut volumes = all(backend).await?;
-    volumes.retain(|volume| volume::matches(volume, &filters));
+    volumes.retain(|volume| !is_retired(&volume.name) && volume::matches(volume, &filters));
     let volumes = volumes.into_iter().map(InspectedVolume::from).collect();
     Ok(ApiResponse::ok(&Volumes { volumes, warnings: [] }))
 }

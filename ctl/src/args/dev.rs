@@ -45,4 +45,7 @@ pub struct DownArgs {
     /// Keep the nodes' data for the next 'shoal up'
     #[arg(long)]
     pub keep_data: bool,
+    /// Delete volumes that have data without asking
+    #[arg(short, long)]
+    pub force: bool,
 }

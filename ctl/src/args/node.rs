@@ -123,17 +123,22 @@ pub struct UpdateArgs {
 #[command(after_help = "\
 Each service moves its tasks as in a rolling update: it follows its --update-parallelism and
 its --update-order, and never drops below its --min-available. To undo a drain, run
-'shoal node update --availability active NODE'. Replicated volumes switch to their standbys; the
-command fails if one cannot.")]
+'shoal node update --availability active NODE'.
+
+Volumes move first, and replicated ones switch to their standbys. If one cannot, the command fails,
+and its tasks run on where their data is. A host directory outside a project must be moved by name.")]
 pub struct DrainArgs {
     /// Stop the remaining tasks after this long, regardless of their services' settings [default: no
     /// deadline]
     #[arg(long, value_name = "DURATION")]
     pub deadline: Option<String>,
-    /// First move the volumes that services use to other nodes; a node is not drained if a move fails
-    #[arg(long, conflicts_with = "detach")]
+    /// First move the volumes that services use to other nodes, which is the default
+    #[arg(long, conflicts_with = "keep_volumes")]
     pub move_volumes: bool,
-    /// Return immediately instead of waiting for the drain to complete
+    /// Move no data; the tasks that need it stop until the node is active again
+    #[arg(long)]
+    pub keep_volumes: bool,
+    /// Return once the volumes have moved, instead of waiting for the drain to complete
     #[arg(short, long)]
     pub detach: bool,
     /// Node names or IDs

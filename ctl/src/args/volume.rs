@@ -18,9 +18,11 @@ pub enum VolumeCommand {
     Inspect(VolumeInspectArgs),
     /// Create a volume on this node
     Create(CreateArgs),
-    /// Remove volumes and their data
+    /// Remove volumes; the data of services can be undeleted for 48 hours
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
+    /// Bring back a removed, replaced or moved-from copy of a volume
+    Undelete(UndeleteArgs),
     /// Remove anonymous volumes that no container or service uses
     Prune(PruneArgs),
     /// Export the content of a volume as a tar archive
@@ -47,6 +49,9 @@ pub struct LsArgs {
     /// List the volumes of all nodes, with their owners, sizes and last backups; implied with a context
     #[arg(long)]
     pub cluster: bool,
+    /// List only retired copies: the removed, replaced and moved-from data that 'volume undelete' brings back
+    #[arg(long)]
+    pub retired: bool,
     /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
@@ -97,6 +102,18 @@ pub struct RmArgs {
     /// Volume names
     #[arg(required = true, value_name = "VOLUME")]
     pub names: Vec<String>,
+}
+
+/// Options of `volume undelete`.
+#[derive(Debug, Args)]
+#[command(after_help = "If the volume exists, its services stop, and its present data is retired in turn.")]
+pub struct UndeleteArgs {
+    /// Node of the retired copy, by name or ID [default: any]
+    #[arg(long, value_name = "NODE", value_parser = NonEmptyStringValueParser::new())]
+    pub node: Option<String>,
+    /// Volume name, for its newest retired copy, or the name of one such copy
+    #[arg(value_name = "VOLUME")]
+    pub name: String,
 }
 
 /// Options of `volume prune`.

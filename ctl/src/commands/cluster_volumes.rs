@@ -7,16 +7,20 @@ use crate::{
     error::CliError,
     output::{
         cluster_volumes::{
-            Inspected, LISTING, REPLICATED_LISTING, notes, replication_notes, replication_of, row,
+            Inspected, LISTING, REPLICATED_LISTING, RETIRED_LISTING, notes, replication_notes,
+            replication_of, row,
         },
         listing,
     },
     parse::filters,
 };
 use docker_core::volume::matches;
-use proto::wire::{
-    AdoptVolumeRequest, ListClusterVolumesRequest, ListClusterVolumesResponse, LocalVolume,
-    RemoveClusterVolumeRequest,
+use proto::{
+    model::retired::is_retired,
+    wire::{
+        AdoptVolumeRequest, ListClusterVolumesRequest, ListClusterVolumesResponse, LocalVolume,
+        RemoveClusterVolumeRequest,
+    },
 };
 
 /// Lists the volumes of all nodes.
@@ -26,6 +30,7 @@ pub async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     let mut copies = list(session, &client, request).await?.volumes;
     let backups = volume_backups::overview(&client).await.map_err(CliError::cluster)?;
+    copies.retain(|copy| is_retired(copy.name()) == args.retired);
     copies.retain(|copy| {
         let volume = copy.volume.clone().unwrap_or_default();
         let mut users = copy.services.clone();
@@ -35,7 +40,11 @@ pub async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
     });
     let replicated = replication::list(&client).await.map_err(CliError::cluster)?;
     let is_any_replicated = copies.iter().any(|copy| replication_of(copy, &replicated.volumes).is_some());
-    let columns = if is_any_replicated { &REPLICATED_LISTING } else { &LISTING };
+    let columns = match (args.retired, is_any_replicated) {
+        (true, _) => &RETIRED_LISTING,
+        (false, true) => &REPLICATED_LISTING,
+        (false, false) => &LISTING,
+    };
     let format = listing::Format::choose(columns, args.list.format.as_deref(), args.list.quiet);
     let rows = copies.iter().map(|copy| row(copy, &backups, &replicated.volumes)).collect();
     session.printer.data(listing::render(columns, &format, rows)?)?;

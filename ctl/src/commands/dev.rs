@@ -1,6 +1,6 @@
 //! `shoal up` and `shoal down`: a development cluster on this machine.
 
-use super::Session;
+use super::{Session, confirmation};
 use crate::{
     args::dev::{DownArgs, UpArgs},
     error::CliError,
@@ -62,6 +62,13 @@ fn way_to(socket: &Path, usual: &[PathBuf]) -> Option<String> {
 /// Takes a development cluster down.
 pub async fn down(session: &Session, args: DownArgs) -> Result<(), CliError> {
     let options = DownOptions { keep_data: args.keep_data, ..DownOptions::new(&args.name) };
+    let volumes =
+        if args.keep_data || args.force { Vec::new() } else { dev_cluster::volumes_with_data(&options) };
+    if !volumes.is_empty() {
+        let subject =
+            format!(" these volumes and all their data, which --keep-data keeps: {}", volumes.join(", "));
+        confirmation::ask(&session.printer, &confirmation::prune_question(&subject, &[]))?;
+    }
     match dev_cluster::down(options, &|line| session.printer.note(line)).await.map_err(Box::new)? {
         Down::Removed => session.printer.note(&format!("cluster `{}` is down", args.name)),
         Down::Nothing => session.printer.note(&format!("cluster `{}` not found", args.name)),

@@ -18,8 +18,11 @@ use crate::{
 };
 use docker_core::volume::{InspectedVolume, is_anonymous, is_pruned_by, matches};
 use proto::{
-    model::{Problems, mount_options::ANONYMOUS_LABEL},
-    wire::{CreateVolumeRequest, ListVolumesRequest, LocalVolume, PruneVolumesRequest, RemoveVolumeRequest},
+    model::{Problems, mount_options::ANONYMOUS_LABEL, retired::is_retired},
+    wire::{
+        CreateVolumeRequest, GetClusterRequest, ListVolumesRequest, LocalVolume, PruneVolumesRequest,
+        RemoveVolumeRequest,
+    },
 };
 use std::io;
 use tonic::{Code, Status};
@@ -32,6 +35,7 @@ const PRUNE_FILTERS: &[&str] = &["label", "label!"];
 pub async fn run(session: &Session, command: VolumeCommand) -> Result<(), CliError> {
     let is_context = session.host.is_cluster();
     match command {
+        VolumeCommand::Undelete(args) => Box::pin(restore::undelete(session, args)).await,
         VolumeCommand::Ls(args) if is_context || args.cluster => cluster_volumes::ls(session, args).await,
         VolumeCommand::Inspect(args) if is_context || args.node.is_some() => {
             cluster_volumes::inspect(session, args).await
@@ -40,6 +44,9 @@ pub async fn run(session: &Session, command: VolumeCommand) -> Result<(), CliErr
             cluster_volumes::rm(session, args).await
         }
         VolumeCommand::Adopt(args) => cluster_volumes::adopt(session, args).await,
+        VolumeCommand::Ls(args) if args.retired && is_manager(session).await? => {
+            cluster_volumes::ls(session, args).await
+        }
         VolumeCommand::Ls(args) => ls(session, args).await,
         VolumeCommand::Inspect(args) => inspect(session, args).await,
         VolumeCommand::Create(args) => create(session, args).await,
@@ -52,6 +59,10 @@ pub async fn run(session: &Session, command: VolumeCommand) -> Result<(), CliErr
         VolumeCommand::Restore(args) => Box::pin(restore::run(session, args)).await,
         VolumeCommand::Move(args) => Box::pin(relocate(session, args)).await,
     }
+}
+
+async fn is_manager(session: &Session) -> Result<bool, CliError> {
+    Ok(session.client().await?.control().get_cluster(GetClusterRequest {}).await.is_ok())
 }
 
 /// Lists the volumes of this node.
@@ -68,7 +79,7 @@ pub(super) fn find(volumes: &[LocalVolume], name: &str) -> Result<InspectedVolum
 async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
     let filters = filters::checked(&args.list.filters, FILTERS, |_, _| {})?;
     let mut found = all(&session.client().await?).await?;
-    found.retain(|volume| matches(volume, &filters));
+    found.retain(|volume| is_retired(&volume.name) == args.retired && matches(volume, &filters));
     let format = listing::Format::choose(&volumes::LISTING, args.list.format.as_deref(), args.list.quiet);
     Ok(session.printer.data(listing::render(&volumes::LISTING, &format, volumes::rows(&found))?)?)
 }

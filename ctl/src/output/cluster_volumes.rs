@@ -35,6 +35,7 @@ pub const LISTING: Listing = Listing {
         ("BackupPolicy", "BACKUP POLICY"),
         ("Standby", "STANDBY"),
         ("Replication", "REPLICATION"),
+        ("ExpiresAt", "EXPIRES AT"),
     ],
     table: "{{.Name}}\t{{.Node}}\t{{.Owner}}\t{{.Status}}\t{{.Size}}\t{{.LastBackup}}\t{{.Services}}",
     quiet: "{{.Name}}",
@@ -46,6 +47,10 @@ pub const REPLICATED_LISTING: Listing = Listing {
     ..LISTING
 };
 
+/// The columns of `volume ls --retired`.
+pub const RETIRED_LISTING: Listing =
+    Listing { table: "{{.Name}}\t{{.Node}}\t{{.Owner}}\t{{.Size}}\t{{.ExpiresAt}}", ..LISTING };
+
 /// Returns the row of one copy.
 pub fn row(
     copy: &ClusterVolume,
@@ -55,7 +60,16 @@ pub fn row(
     let (volume, backup) = (Inspected::new(copy, replicated), backup_of(copy, backups));
     let size = volume.size.or(backup.and_then(|it| it.size_bytes));
     let policy = backup.and_then(|it| BackupPolicy::try_from(it.policy.clone()?).ok());
-    let suffix = if volume.reachable || copy.status() == Status::Lost { "" } else { " (unreachable)" };
+    let suffix = match (volume.reachable || copy.status() == Status::Lost, copy.is_per_node) {
+        (false, _) => " (unreachable)",
+        (true, true) => " (per node)",
+        (true, false) => "",
+    };
+    let expiry = match copy.volume.as_ref().and_then(|it| it.expires_at) {
+        Some(at) => rfc3339(at),
+        None if volume.reachable => "never".to_owned(),
+        None => "N/A".to_owned(),
+    };
     Row::from([
         ("Name", Value::from(volume.name)),
         ("Node", Value::from(volume.node)),
@@ -69,6 +83,7 @@ pub fn row(
         ("BackupPolicy", Value::from(policy.map(|policy| policy.to_string()).unwrap_or_default())),
         ("Standby", Value::from(volume.standby)),
         ("Replication", Value::from(volume.replication)),
+        ("ExpiresAt", Value::from(expiry)),
     ])
 }
 

@@ -14,7 +14,7 @@ use proto::{
     wire::{DataContents, DataQuery, DataReport, NodeQuery},
 };
 use std::collections::{BTreeMap, BTreeSet};
-use tracing::debug;
+use tracing::{debug, info};
 
 /// Queries nodes for their data, and commits what has changed.
 #[derive(Clone)]
@@ -53,11 +53,13 @@ impl VolumeRefresh {
         let data = Some(DataQuery { host_paths: paths.iter().cloned().collect() });
         let query = NodeQuery { data, ..Default::default() };
         let queries = nodes.into_iter().map(|node| (node, query.clone())).collect();
-        let mut batch = Vec::new();
+        let (mut batch, mut rejoined) = (Vec::new(), Vec::<(NodeId, Vec<NodeId>)>::new());
         for (node, outcome) in self.queries.query_all(queries, QUERY_TIMEOUT).await {
             match outcome {
                 Ok(result) => batch.extend(result.data.map(|mut report| {
                     self.sizes.record(node, std::mem::take(&mut report.size_bytes));
+                    let former = report.former_node_ids.iter().filter_map(|id| id.parse().ok());
+                    rejoined.extend((!report.former_node_ids.is_empty()).then(|| (node, former.collect())));
                     keep_external(&mut report, |name| {
                         self.store.latest().volume(name, node).map(|copy| copy.contents)
                     });
@@ -73,6 +75,17 @@ impl VolumeRefresh {
         batch.retain(|transaction| !transaction.changes.is_empty());
         if !batch.is_empty() {
             self.store.propose_all(batch).await?;
+        }
+        for (node, former) in rejoined {
+            let transaction = volumes::rejoin(&self.store.latest(), node, &former);
+            if !transaction.changes.is_empty() {
+                match self.store.propose(transaction).await {
+                    Ok(_) => info!(%node, "node has joined again with its volumes"),
+                    // The next refresh decides again.
+                    Err(ProposeError::Refused(_)) => {}
+                    Err(error) => return Err(error),
+                }
+            }
         }
         Ok(refreshed)
     }

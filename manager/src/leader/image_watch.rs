@@ -11,6 +11,7 @@ use manager_core::{
     image_watch::{self, Look, RegistryResponse, Request, Rounds},
     state::State,
 };
+use proto::model::RegistryLogin;
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinSet, time::sleep};
 use tracing::{debug, info, warn};
@@ -27,6 +28,13 @@ pub trait LookUp: Send + Sync + 'static {
 
     /// Checks that an external registry or its mirror serves an image for the given credentials. The error is a message for users.
     fn check_access<'a>(&'a self, check: &'a RegistryCheck) -> BoxFuture<'a, Result<(), String>>;
+
+    /// Returns the `VOLUME` paths of an image, if it can be read. Its registry is queried only for a digest.
+    fn declared_volumes<'a>(
+        &'a self,
+        image: &'a str,
+        login: Option<RegistryLogin>,
+    ) -> BoxFuture<'a, Option<Vec<String>>>;
 }
 
 /// Follows until it is dropped, which ends the questions under way as well: whoever leads next asks anew.

@@ -222,7 +222,7 @@ pub fn of_sign(error: SignError) -> Status {
 pub fn of_node(error: NodeError) -> Status {
     match error {
         NodeError::OutOfSequence { .. } => Status::aborted(error.to_string()),
-        NodeError::Hidden { .. } | NodeError::HasSnapshots { .. } => {
+        NodeError::Hidden { .. } | NodeError::HasSnapshots { .. } | NodeError::HasVolumes { .. } => {
             Status::failed_precondition(error.to_string())
         }
         NodeError::Membership(error) => of_membership(error),

@@ -39,7 +39,14 @@ impl Driver<'_> {
         if phase < Phase::Switching {
             self.stop_tasks().await?;
         }
-        self.switch(&|volume| self.labels(volume)).await
+        // A volume that is brought back gets the labels of its retired copy.
+        let mut retired = BTreeMap::new();
+        for volume in self.operation.volumes.iter().filter(|_| self.operation.stack.is_none()) {
+            let Some(from) = &volume.from_volume else { continue };
+            let probed = self.leader.steps.probe(self.operation.target, vec![from.clone()]).await?;
+            retired.insert(&volume.name, checks::labels(&probed, from));
+        }
+        self.switch(&|volume| retired.get(&volume.name).cloned().unwrap_or_else(|| self.labels(volume))).await
     }
 
     /// Checks that the target of a part can take its volumes, and those that it gets from other parts.

@@ -11,8 +11,10 @@ pub const KEPT_LABEL: &str = "shoal.anonymous";
 pub const FROM_IMAGE: &str = "image";
 /// The Compose file has the mount.
 pub const FROM_FILE: &str = "file";
-/// The volume label of one that replaces a volume per task. It takes over that data, and does not prevent a failover.
+/// The volume label of one that replaces a volume per task. It takes over that data.
 pub const ADOPTED_LABEL: &str = "shoal.anonymous.adopted";
+/// The volume label of one whose first slot is also mounted by `pre_start` steps or through `volumes_from`.
+pub const INHERITED_LABEL: &str = "shoal.anonymous.inherited";
 
 const SLOT: &str = "{{.Task.Slot}}";
 /// Leaves space in a volume's name for the service's, and for the suffix of a retired copy.
@@ -32,11 +34,6 @@ pub fn in_first_slot(source: &str) -> String {
     source.replace(SLOT, "1")
 }
 
-/// Returns whether a volume's name has the form of a service's anonymous volumes.
-pub fn is_of_service(name: &str, service: &str) -> bool {
-    after_slot(name, service).is_some()
-}
-
 /// Returns the generation of a volume, if it is that of a service's target path in any slot.
 pub fn generation(name: &str, service: &str, target: &str) -> Option<u32> {
     let first = in_first_slot(&source(service, target, 1));
@@ -48,7 +45,8 @@ pub fn generation(name: &str, service: &str, target: &str) -> Option<u32> {
 
 fn after_slot<'a>(name: &'a str, service: &str) -> Option<&'a str> {
     let (slot, rest) = name.strip_prefix(service)?.strip_prefix('.')?.split_once('_')?;
-    slot.parse::<u32>().is_ok().then_some(rest)
+    // The slot of a global service is a node's ID.
+    slot.bytes().all(|byte| byte.is_ascii_alphanumeric()).then_some(rest)
 }
 
 /// Returns whether two mount targets are equal except for trailing slashes.
@@ -73,12 +71,18 @@ impl Mount {
         self.volume_label(ADOPTED_LABEL).is_some()
     }
 
+    /// Returns whether this is a kept anonymous volume that other services mount too.
+    pub fn is_inherited(&self) -> bool {
+        self.volume_label(INHERITED_LABEL).is_some()
+    }
+
     /// Turns a kept anonymous volume into a volume per task, and leaves any other mount unchanged.
     pub fn per_task(mut self) -> Self {
         if let MountKind::Volume { name, options } = &mut self.kind
             && options.labels.remove(KEPT_LABEL).is_some()
         {
             options.labels.remove(ADOPTED_LABEL);
+            options.labels.remove(INHERITED_LABEL);
             options.folder_only = false;
             *name = None;
         }
@@ -103,7 +107,7 @@ mod tests {
         assert_eq!(source("shop_db", "/data/", 1), "shop_db.{{.Task.Slot}}_data-49f653fe");
         for (target, number) in [("/a/b", 1), ("/a/b", 12), ("/é long".repeat(99).as_str(), 2)] {
             let name = in_first_slot(&source("shop_db", target, number));
-            assert!(is_volume_name(&name) && is_of_service(&name, "shop_db"), "{name}");
+            assert!(is_volume_name(&name), "{name}");
             assert_eq!(generation(&name, "shop_db", target), Some(number));
             assert_eq!(generation(&name, "shop_db", "/a-b"), None);
         }

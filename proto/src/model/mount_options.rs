@@ -257,6 +257,11 @@ impl VolumePlugin {
 }
 
 impl VolumeOptions {
+    /// Returns whether it only refers to a file system that is mounted for each container, such as an NFS share.
+    pub fn is_share(&self) -> bool {
+        self.device.is_some() && self.host_directory().is_none()
+    }
+
     /// Whether it is said what a new volume shows, instead of a folder of the node's own.
     pub fn is_elsewhere(&self) -> bool {
         self.device.is_some() || self.plugin.is_some()

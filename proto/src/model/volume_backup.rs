@@ -292,13 +292,6 @@ impl fmt::Display for BackupMode {
     }
 }
 
-/// Returns the name under which a volume's old data is kept, such as `db.moved-20260131-235959-123`. The time is in UTC.
-pub fn kept_name(volume: &str, label: &str, at: Timestamp) -> String {
-    let time = jiff::Timestamp::from_millisecond(at.0).unwrap_or(jiff::Timestamp::UNIX_EPOCH);
-    let volume = super::host_path::storage_name(volume);
-    format!("{volume}.{label}-{}-{:03}", time.strftime("%Y%m%d-%H%M%S"), at.0.rem_euclid(1000))
-}
-
 /// An S3-compatible bucket, with its credentials.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupTarget {

@@ -1,4 +1,4 @@
-//! The data that a service must not share with a running standalone container.
+//! The data that allows only one writer.
 //!
 //! A *source* is an absolute host path, or a volume's name with an optional `/SUBPATH`.
 
@@ -40,14 +40,18 @@ pub fn is_shared(labels: &BTreeMap<String, String>) -> bool {
 
 /// Returns the sources that a service or container writes to, and does not share.
 pub fn exclusive_sources(spec: &ServiceSpec) -> BTreeSet<String> {
-    let container = &spec.task.container;
-    if is_shared(&spec.labels) || is_shared(&container.labels) {
-        return BTreeSet::new();
-    }
-    container.mounts.iter().filter_map(exclusive_source).collect()
+    spec.task.container.mounts.iter().filter(|_| !spec.shares_data()).filter_map(exclusive_source).collect()
 }
 
-fn exclusive_source(mount: &Mount) -> Option<String> {
+impl ServiceSpec {
+    /// Returns whether the service or its containers have the label that allows concurrent writers.
+    pub fn shares_data(&self) -> bool {
+        is_shared(&self.labels) || is_shared(&self.task.container.labels)
+    }
+}
+
+/// Returns the source that a mount writes to, unless its volume is shared.
+pub fn exclusive_source(mount: &Mount) -> Option<String> {
     let source = match &mount.kind {
         MountKind::Bind { source, .. } if !mount.read_only => source.clone(),
         MountKind::Volume { options, .. } => {
@@ -57,6 +61,16 @@ fn exclusive_source(mount: &Mount) -> Option<String> {
         MountKind::Bind { .. } | MountKind::Tmpfs { .. } => return None,
     };
     (!is_system_path(Path::new(&source))).then_some(source)
+}
+
+/// Returns the volume or host path that a task must stop writing to before its replacement starts. The label of a volume shares
+/// that volume, and `shares_paths`, which is the service's label, its host paths.
+pub fn single_writer_source(mount: &Mount, shares_paths: bool) -> Option<&str> {
+    exclusive_source(mount)?;
+    match &mount.kind {
+        MountKind::Bind { source, .. } => (!shares_paths).then_some(source.as_str()),
+        MountKind::Volume { .. } | MountKind::Tmpfs { .. } => mount.exclusive_volume(),
+    }
 }
 
 /// Returns the host path that a volume binds, or else its name. A tmpfs is private to each container, and has no source.

@@ -1,7 +1,7 @@
 //! No container starts on an empty volume while another node has its data.
 //!
 //! This models the nodes' disks, and does not read the managers' records. Volumes that opt out are exempt, as are those of global
-//! services and of services with several replicas, which may be per node.
+//! services.
 
 use super::{Broken, Kept, named};
 use manager_core::state::derived::volume_binding::kept_volumes;
@@ -20,10 +20,10 @@ impl Disks {
 
     /// Checks a container that starts, and adds its volumes to its node.
     pub fn start(&mut self, task: &Task, node: NodeId) -> Kept {
-        let is_single = task.spec.mode == ServiceMode::Replicated { replicas: 1 };
+        let has_one_copy = matches!(task.spec.mode, ServiceMode::Replicated { .. });
         for volume in kept_volumes(&task.spec.task) {
             let nodes = self.0.entry(volume.to_owned()).or_default();
-            if is_single && !nodes.is_empty() && !nodes.contains(&node) {
+            if has_one_copy && !nodes.is_empty() && !nodes.contains(&node) {
                 let what = format!(
                     "{}, starts on an empty volume {volume}, whose data is on {nodes:?}",
                     named(task)

@@ -50,6 +50,12 @@ impl World {
         Err(self.failure(&Broken::new("the script", format!("nobody does what is asked: {request:?}"))))
     }
 
+    /// Sends a request once, and waits for the answer, which may be a rejection.
+    pub fn attempt(&mut self, request: Request) -> Result<(), Failure> {
+        let id = self.ask(request);
+        self.wait_for("an answer", Duration::from_secs(30), |world| world.answers.contains_key(&id))
+    }
+
     /// Creates a service.
     pub fn create(&mut self, spec: ServiceSpec) -> Result<ServiceId, Failure> {
         let id = Id::from_bits(self.rng.next_bits());

@@ -90,7 +90,7 @@ impl Scene {
         self.cluster.shoal(&["service", "update", "-q", "--env-add", "A=b", "db"])?;
         self.has_its_data("after an update")?;
 
-        self.cluster.shoal(&["node", "drain", &self.home])?;
+        self.cluster.shoal(&["node", "drain", "--keep-volumes", &self.home])?;
         self.waits("drained")?;
         self.cluster.shoal(&["node", "update", "--availability", "active", &self.home])?;
         self.has_its_data("after a drain")?;
@@ -108,7 +108,7 @@ fn postgres_keeps_its_data_and_starts_elsewhere_only_if_a_person_says_so() -> Re
     scene.live_on()?;
     let refused = scene.cluster.refused(&["service", "leave-data", "db"])?;
     ensure!(refused.contains("db is running on the node that has its data"), "{refused}");
-    scene.cluster.shoal(&["node", "drain", &scene.home])?;
+    scene.cluster.shoal(&["node", "drain", "--keep-volumes", &scene.home])?;
     scene.waits("drained")?;
     scene.cluster.shoal(&["service", "leave-data", "db.1"])?;
     scene.cluster.wait_until("it runs elsewhere, without the data", SOON, || {

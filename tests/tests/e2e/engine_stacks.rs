@@ -73,7 +73,7 @@ fn a_stack_has_container_names_links_fixed_addresses_and_shared_volumes() -> Res
         logs.display()
     );
     let stderr = String::from_utf8(cluster.run("m1", &Vec::from_iter(create.split(' ')))?.stderr)?;
-    ensure!(stderr.contains("both write to host path"), "{stderr}");
+    ensure!(stderr.contains("is replaced stop-first"), "{stderr}");
     cluster.shoal(&["service", "rm", "logger"])?;
 
     cluster.shoal(&["stack", "rm", "shop"])?;
@@ -89,7 +89,9 @@ services:
     command: [sh, -c, "echo task >> /data/index.html; exec httpd -f -h /data"]
     ports: ["8080:80"]
     volumes: ["data:/data", /anonymous]
+    networks: [default, back]
 volumes: {data: {}}
+networks: {back: {}}
 "#;
 
 #[test]
@@ -118,6 +120,11 @@ fn a_stack_never_writes_beside_its_compose_project() -> Result<()> {
     let error = cluster.refused(&["stack", "deploy", "-c", &file, "git"])?;
     ensure!(error.contains("container git-db-1") && error.contains("volume git_data"), "{error}");
 
+    // On a manager, docker-compose 1.x creates cluster networks.
+    shoal(&format!("network create -d overlay --attachable {project} git_back"))?;
+    shoal("network connect git_back git-db-1")?;
+    ensure!(cluster.refused(&["stack", "deploy", "-c", &file, "git"])?.contains("--replace-containers"));
+
     let replace = ["stack", "deploy", "--replace-containers", "-c", &file, "git"];
     let looping = GIT.replace("stop_signal: SIGKILL", "deploy: {restart_policy: {delay: 100ms}}");
     fs::write(&file, looping.replace("echo task", "exit 1; echo task"))?;
@@ -125,6 +132,7 @@ fn a_stack_never_writes_beside_its_compose_project() -> Result<()> {
     ensure!(error.contains(" times") && error.contains("Restored the containers"), "{error}");
     let state = shoal("inspect --format {{.State.Status}},{{.HostConfig.RestartPolicy.Name}} git-db-1")?;
     assert_eq!(state.trim(), "running,always");
+    ensure!(shoal("inspect git-db-1")?.contains("git_back"));
 
     fs::write(&file, GIT)?;
     let error = cluster.refused(&replace)?;
@@ -134,6 +142,11 @@ fn a_stack_never_writes_beside_its_compose_project() -> Result<()> {
     assert_eq!(shoal("exec git_db.1 busybox cat /anonymous/file")?.trim(), "compose");
     ensure!(!shoal("ps -a")?.contains("git-db-1"));
     assert_eq!(shoal("exec git_db.1 busybox cat /data/index.html")?.trim(), "compose\ntask");
+
+    let error = cluster
+        .refused(&Vec::from_iter(format!("{run} {project} --name git-db-2 test:1 sleep 1000").split(' ')))?;
+    ensure!(error.contains("service git_db has replaced this Compose project"), "{error}");
+    shoal("rm -f git-db-2")?;
 
     // Only a service's first start is checked.
     shoal(&format!("{run} --name backup test:1 sleep 1000"))?;

@@ -134,10 +134,12 @@ fn a_volume_and_memory_are_seen_as_they_were_asked_for() -> Result<()> {
     }
     let record = fs::read_to_string(cluster.node("m1").data_dir().join("volumes/data/volume.json"))?;
     ensure!(record.contains(r#""team":"front""#), "{record}");
+    let changed = "source=data,target=/m,volume-opt=type=tmpfs,volume-opt=device=x";
+    let error = cluster.refused(&["service", "create", "--name", "no", "--mount", changed, "test:1"])?;
+    ensure!(error.contains("exists with another driver or other options"), "{error}");
     for (mount, says) in [
         ("source=data,target=/m,volume-subpath=away", "follows a symlink out of the volume"),
         ("source=data,target=/m,volume-subpath=nothing", "not found in the volume: create it first"),
-        ("source=data,target=/m,volume-opt=type=tmpfs,volume-opt=device=x", "already exists on this node"),
         (
             "source=odd,target=/m,volume-opt=type=nosuchfs,volume-opt=device=x",
             "does not support the file system type",

@@ -44,14 +44,12 @@ fn a_volume_stays_as_long_as_a_service_may_need_it() -> Result<()> {
     ensure!(pruned.contains(r#""VolumesDeleted":["scratch"]"#), "{pruned}");
     ensure!(cluster.shoal_on("w1", &["volume", "rm", "--force", "db"])? == "db\n");
 
-    for command in [
-        "service create -d --name split --replicas 2 --stop-signal KILL --mount source=files,target=/data test:1",
-        "service update -d --label-add a=b split",
-    ] {
-        let stderr = String::from_utf8(cluster.run("m1", &Vec::from_iter(command.split(' ')))?.stderr)?;
-        ensure!(stderr.contains("warning: volume files is separate on each node"), "{command}: {stderr}");
-        ensure!(stderr.contains("`volume-label=shoal.anywhere=true`"), "{command}: {stderr}");
-    }
+    let create = "service create -d --name split --replicas 2 --replicas-max-per-node 1 --mount source=files,target=/data test:1";
+    let error = cluster.refused(&Vec::from_iter(create.split(' ')))?;
+    ensure!(
+        error.contains("volume files is on one node") && error.contains("`volume-label=shoal.anywhere=true`"),
+        "{error}"
+    );
     cluster.finish()
 }
 
@@ -112,8 +110,8 @@ fn a_user_of_a_stack_manages_its_volumes_on_all_nodes() -> Result<()> {
     rejected("volume rm --force --node w2 shop_data", "in use by service shop_db")?;
     eve("volume rm --node w1 shop_data")?;
 
-    expect_warning(&["node", "drain", "w2"])?;
-    cluster.shoal_on("w2", &["swarm", "leave"])?;
+    expect_warning(&["node", "drain", "--keep-volumes", "w2"])?;
+    cluster.shoal_on("w2", &["swarm", "leave", "--force"])?;
     expect_warning(&["node", "rm", "--force", "w2"])?;
     expect_copies(&["w2:shop:lost:shop_db"])?;
     rejected("volume rm --node w2 shop_data", "shop_db is waiting for it")?;

@@ -116,6 +116,14 @@ def a_drain_switches_over(db):
     db.shoal(f"node update --availability active {db.primary.name}")
 
 
+def the_standby_dies_during_a_drain(db):
+    db.cluster.cut_power(db.standby)
+    db.shoal(f"node drain {db.primary.name}", status=1)
+    db.load.wait_for_writes()
+    db.shoal(f"node update --availability active {db.primary.name}")
+    db.cluster.power_on(db.standby)
+
+
 def the_volume_is_moved_to_its_standby(db):
     db.shoal(f"volume move {VOLUME} {db.standby.name}")
     assert db.cluster.wait_for_state(VOLUME)[0] is db.standby
@@ -367,6 +375,7 @@ ALL = [
     *SHORT,
     the_standby_loses_power,
     a_drain_switches_over,
+    the_standby_dies_during_a_drain,
     the_volume_is_moved_to_its_standby,
     an_upgrade_of_the_daemon_restarts_no_task,
     the_primary_cannot_send,

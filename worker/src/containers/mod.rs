@@ -13,9 +13,12 @@ mod project_query;
 mod query;
 mod signal;
 mod sizes;
+mod stale_mounts;
 mod usage;
 mod volume;
 mod volume_steps;
+
+pub(crate) use volume::expire_retired;
 
 pub use files::{ContainerFiles, ContainerFilesError};
 pub use volume_steps::FreezeBarrier;

@@ -1,6 +1,6 @@
 //! Looks for a Compose project and its volumes on this node.
 
-use crate::storage::volumes::Volumes;
+use crate::executor::Node;
 use proto::{
     content_digest::{Algorithm, ContentDigest},
     wire::{ProjectQuery, ProjectQueryResult, TrackedFilesCheck},
@@ -11,8 +11,10 @@ use std::{collections::HashMap, fs};
 const COMPOSE_BYTES_MAX: u64 = 16 << 20;
 
 /// Runs a query. Blocking.
-pub(super) fn run(volumes: &Volumes, query: ProjectQuery) -> ProjectQueryResult {
+pub(super) fn run(node: &Node, query: ProjectQuery) -> ProjectQueryResult {
+    let volumes = &node.volumes;
     ProjectQueryResult {
+        stale_services: super::stale_mounts::services(node, &query.host_paths),
         host_paths: found(query.host_paths, has_contents),
         compose_files: found(query.compose_files, digest),
         undelivered: found(query.volumes.clone(), |name| volumes.undelivered(name)),

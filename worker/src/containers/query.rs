@@ -56,8 +56,8 @@ impl Containers {
             result.data = Some(self.report_data(data).await.map_err(refusal)?);
         }
         if let Some(project) = query.project {
-            let volumes = self.0.node.volumes.clone();
-            result.project = Some(blocking(move || super::project_query::run(&volumes, project)).await);
+            let node = self.0.node.clone();
+            result.project = Some(blocking(move || super::project_query::run(&node, project)).await);
         }
         if let Some(writers) = query.writers {
             let found = container_writers::find(&self.0.node, writers).await;
@@ -105,7 +105,9 @@ impl Containers {
         let (volumes, paths) = tokio::join!(self.report_volumes(), join_all(paths));
         let volumes = volumes?;
         let size_bytes = self.volume_sizes().into_iter().collect();
-        Ok(DataReport { volumes, host_paths: paths.into_iter().collect(), size_bytes })
+        let node = self.0.node.clone();
+        let former_node_ids = blocking(move || node.volumes.former_node_ids()).await;
+        Ok(DataReport { volumes, host_paths: paths.into_iter().collect(), size_bytes, former_node_ids })
     }
 
     async fn report_volumes(&self) -> Result<Vec<VolumeReport>, String> {
@@ -162,6 +164,7 @@ fn volumes(node: &Node) -> Result<Vec<(VolumeSummary, Option<PathBuf>)>, String>
             users.iter().filter(|task| !is_own(task)).map(|task| task.service).collect();
         let is_plain = volume.plugin.is_none() && volume.device.is_none();
         let summary = VolumeSummary {
+            expires_at: node.volumes.expiry(&volume.name).map(unix_ms),
             name: volume.name,
             driver: volume.plugin.map_or_else(|| LOCAL_DRIVER.to_owned(), |plugin| plugin.name),
             created_at: unix_ms(volume.created),

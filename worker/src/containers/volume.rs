@@ -11,6 +11,7 @@ use crate::{
 };
 use futures::Stream;
 use proto::{
+    aligned_timer::nap,
     blocking,
     error_chain::{Chain, full_chain},
     model::{Task, TaskState},
@@ -18,6 +19,10 @@ use proto::{
         ContainerInput, ContainerOutput, ContainerRefusal, ProgramEnded, ProgramStarted, VolumeTransfer,
         container_output::Kind,
     },
+};
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
 };
 use tokio::sync::mpsc;
 use tracing::info;
@@ -97,19 +102,40 @@ fn export(node: &Node, name: &str, outputs: &mpsc::Sender<ContainerOutput>) -> R
 /// standalone containers they do not keep it. Idempotent and blocking.
 pub(super) fn remove(node: &Node, volume: &str) -> Result<(), String> {
     info!(volume, "volume removal requested");
-    let obstacle = |task: &Task| match is_own(task) {
+    match node.volumes.remove_named(volume, &|| obstacle(node, volume)) {
+        Ok(_) | Err(NamedVolumeError::NotFound(_)) => Ok(()),
+        Err(NamedVolumeError::Needed { reason, .. }) => Err(reason),
+        Err(error) => Err(full_chain(&error)),
+    }
+}
+
+/// Returns the container that keeps a volume from being removed. Blocking.
+fn obstacle(node: &Node, volume: &str) -> Option<String> {
+    let reason = |task: &Task| match is_own(task) {
         true => Some(format!("it is in use by container {}: remove that first", task.spec.name)),
         false => (!task.status.state.is_terminal() && mounts_volume(task, &node.description, volume))
             .then(|| format!("it is in use by task {}: retry once that has stopped", task.name())),
     };
-    let why_not = || match node.ledger.tasks() {
-        Ok(tasks) => tasks.iter().filter(|task| uses_volume(task, volume)).find_map(obstacle),
+    match node.ledger.tasks() {
+        Ok(tasks) => tasks.iter().filter(|task| uses_volume(task, volume)).find_map(reason),
         Err(error) => Some(full_chain(&error)),
-    };
-    match node.volumes.remove_named(volume, &why_not) {
-        Ok(_) | Err(NamedVolumeError::NotFound(_)) => Ok(()),
-        Err(NamedVolumeError::Needed { reason, .. }) => Err(reason),
-        Err(error) => Err(full_chain(&error)),
+    }
+}
+
+/// Deletes retired copies when they expire, or when the disk is full. Never returns.
+pub(crate) async fn expire_retired(node: Arc<Node>) {
+    const PERIOD: Duration = Duration::from_secs(10);
+    loop {
+        nap(PERIOD).await;
+        let node = node.clone();
+        let deleted = blocking(move || {
+            let is_full = || node.disks.is_data_disk_full();
+            node.volumes.delete_retired(SystemTime::now(), &is_full, &|name| obstacle(&node, name))
+        });
+        match deleted.await {
+            Ok(names) => names.iter().for_each(|volume| info!(volume, "retired copy deleted")),
+            Err(error) => tracing::warn!(error = %Chain(&error), "cannot delete a retired copy"),
+        }
     }
 }
 

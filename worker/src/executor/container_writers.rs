@@ -38,7 +38,7 @@ use worker_core::{
 /// The time after which a mount counts as hung.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why a service cannot start for the first time.
+/// Why a container cannot start.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WriterError {
     #[error(
@@ -46,6 +46,11 @@ pub(crate) enum WriterError {
          may write"
     )]
     Conflict { container: String, data: String },
+    #[error(
+        "service {service} has replaced this Compose project, and is writing to {data}: remove the stack first, or give the \
+         container the label shoal.shared=true if both may write"
+    )]
+    Replaced { service: String, data: String },
     #[error("cannot list the node's containers")]
     Ledger(#[from] LedgerError),
 }
@@ -74,9 +79,41 @@ impl WriterChecks {
     }
 }
 
+/// Fails if a container would become the second writer of a stack's data.
+pub(super) async fn check(node: &Arc<Node>, task: &Task) -> Result<(), WriterError> {
+    if !is_own(task) {
+        return check_first_start(node, task).await;
+    }
+    let Some(project) = task.spec.task.container.labels.get(COMPOSE_PROJECT_LABEL).cloned() else {
+        return Ok(());
+    };
+    let (node, container) = (node.clone(), task.clone());
+    blocking(move || check_project_container(&node, &container, &project)).await
+}
+
+/// Fails if the stack that has the name of a container's Compose project writes to the same data. Blocking.
+fn check_project_container(node: &Node, container: &Task, project: &str) -> Result<(), WriterError> {
+    let resolve = |source: &String| node.volumes.canonical_source(source);
+    let is_of_stack = |task: &&Task| {
+        !is_own(task) && !task.status.state.is_terminal() && stack_of(&task.spec.labels) == Some(project)
+    };
+    for task in node.ledger.tasks()?.iter().filter(is_of_stack) {
+        let own = Vec::from_iter(node.volumes.sources_of(container).iter().filter_map(resolve));
+        let is_contested =
+            |source: &String| resolve(source).is_some_and(|path| own.iter().any(|it| overlap(it, &path)));
+        if let Some(source) = exclusive_sources(&task.spec).into_iter().find(is_contested) {
+            return Err(WriterError::Replaced {
+                service: task.spec.name.to_string(),
+                data: describe(&source),
+            });
+        }
+    }
+    Ok(())
+}
+
 /// Fails if a stack's service has never started on this node, and a container writes to its data.
-pub(super) async fn check_first_start(node: &Arc<Node>, task: &Task) -> Result<(), WriterError> {
-    if is_own(task) || task.spec.is_one_off() || stack_of(&task.spec.labels).is_none() {
+async fn check_first_start(node: &Arc<Node>, task: &Task) -> Result<(), WriterError> {
+    if task.spec.is_one_off() || stack_of(&task.spec.labels).is_none() {
         return Ok(());
     }
     let sources = Vec::from_iter(match templates::fill(task, &node.description) {

@@ -285,7 +285,7 @@ impl TaskRunner {
             return self.fail("cannot start task", &error).await;
         }
         if let Some(task) = &self.task {
-            let checked = container_writers::check_first_start(&self.node, task).await;
+            let checked = container_writers::check(&self.node, task).await;
             if let Err(error) = checked {
                 return self.fail("cannot start task", &error).await;
             }

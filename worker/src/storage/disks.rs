@@ -56,6 +56,11 @@ impl Disks {
         self.condition.subscribe()
     }
 
+    /// Returns whether the disk of the data directory is too full for new tasks. Blocking.
+    pub(crate) fn is_data_disk_full(&self) -> bool {
+        look_at(&self.folders[0]).is_some_and(|found| disk::pressure("", "", found, self.marks).is_some())
+    }
+
     /// Why no new task is taken, if none is.
     pub(crate) fn refusal(&self) -> Option<String> {
         Some(self.condition.borrow().pressure.clone()).filter(|pressure| !pressure.is_empty())

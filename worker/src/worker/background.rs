@@ -36,6 +36,7 @@ pub(super) fn spawn(
     tasks.spawn_graceful(node.clone(), follow_data_path);
     tasks.spawn(node.clone(), move |node| serve_proxies(node, builtin));
     tasks.spawn_graceful(node.log_archive.clone(), |archive, stop| archive.maintain(stop));
+    tasks.spawn(node.clone(), crate::containers::expire_retired);
     tasks.spawn(node.clone(), move |node| node.disks.clone().watch(build_cache, node.log_archive.clone()));
     tasks.spawn(node.devices.clone(), |devices| devices.watch());
     tasks.spawn(node.volumes.plugins().clone(), |plugins| async move { plugins.watch().await });

@@ -94,22 +94,12 @@ impl Project {
         if !report.has_room(service.mounts.len(), &key.place) {
             return Vec::new();
         }
-        let warn = |message: String| report.warn(&key.place, &key.path, message);
-        if service.mounts.iter().all(|mount| mount.kind.value == MountKind::Tmpfs) {
-            warn(format!(
-                "service `{}` has no volumes to share: list its image's volumes under volumes",
-                key.value
-            ));
-        }
         let has_several_tasks = service.has_several_tasks();
         let mut shared = Vec::new();
         for mount in service.mounts.iter_mut().filter(|mount| mount.kind.value != MountKind::Tmpfs) {
             if mount.kind.value == MountKind::Volume && mount.source.is_none() {
+                // The deployment shares that of the first slot, with the volumes of the image.
                 if has_several_tasks {
-                    warn(format!(
-                        "{} is not shared, because each task of `{}` has its own anonymous volume: use a named volume",
-                        mount.target.value, key.value
-                    ));
                     continue;
                 }
                 let name = mount.target.with(volume_key(key, &mount.target));

@@ -1,7 +1,7 @@
 //! Resolves image references for the cluster's leader, using this node's registry settings.
 
 use crate::{
-    images::{catalog_lookup, registries::settings},
+    images::{catalog_lookup, exposed_ports, registries::settings},
     node::Node,
 };
 use futures::future::BoxFuture;
@@ -14,6 +14,7 @@ use manager_core::{
 use proto::{
     error_chain::full_chain,
     model::{Platform, RegistryLogin},
+    wire::ResolveImageRequest,
 };
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
@@ -56,6 +57,22 @@ impl LookUp for ImageLookup {
                 _ => Source::Registry(&options),
             };
             timeout(PATIENCE, look(&reference, request, source)).await.map_err(|_| timed_out(&reference))?
+        })
+    }
+
+    fn declared_volumes<'a>(
+        &'a self,
+        image: &'a str,
+        login: Option<RegistryLogin>,
+    ) -> BoxFuture<'a, Option<Vec<String>>> {
+        Box::pin(async move {
+            let (reference, store) = (read(image).ok()?, self.0.distribution.images().await.ok()?);
+            let request = ResolveImageRequest {
+                registry_login: login.as_ref().map(Into::into),
+                cluster_only: reference.digest().is_none(),
+                ..Default::default()
+            };
+            Some(exposed_ports::read(&self.0, store, request, &reference).await.ok()?.volumes)
         })
     }
 

@@ -56,6 +56,11 @@ impl Node {
         self.stop_replicator().await;
         if let Ok(Some(membership)) = self.membership() {
             self.release_standby_images(membership.node, &BTreeSet::new()).await;
+            if let Err(error) =
+                worker::NamedVolumes::new(&self.config.data_dir).record_departure(membership.node)
+            {
+                warn!(%error, "cannot record the node's ID; if it joins again, its volumes need `shoal volume adopt`");
+            }
         }
         cleared.inspect_err(|error| self.set_trouble(Some(full_chain(error))))?;
         self.become_standalone().await

@@ -1,135 +1,111 @@
-//! Gives names to the anonymous volumes that a service keeps across its tasks.
+//! Shares the anonymous volumes of a stack's services, and reports which ones they keep.
 
+use super::scoped;
 use crate::frontend::Notice;
+use compose::model::Project;
 use proto::{
-    model::{
-        self, Template,
-        anonymous_volumes::{
-            ADOPTED_LABEL, FROM_FILE, FROM_IMAGE, KEPT_LABEL, generation, in_first_slot, is_same_target,
-            source,
-        },
-        mount_options::ANYWHERE_LABEL,
+    kept_volumes::{is_adopted, kept, mounts_of},
+    model::anonymous_volumes::{FROM_FILE, FROM_IMAGE, INHERITED_LABEL, in_first_slot, is_same_target},
+    wire::{
+        Mount, ServiceSpec, StackSpec,
+        mount::{Kind, VolumeOptions},
+        service_spec::Mode,
     },
-    wire::{Mount, ServiceSpec, mount::Kind, rollout_config::Order, service_spec::Mode},
 };
-use std::path::Path;
+use std::collections::BTreeSet;
 
-/// Directories whose volumes end with the task, like those below them.
-const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/var/run"];
-
-/// What decides the anonymous volumes of one service.
-#[derive(Debug, Default, Clone, Copy)]
-pub struct Inputs<'a> {
-    /// The service before the deployment.
-    pub deployed: Option<&'a ServiceSpec>,
-    /// Whether it may start to keep a volume. Those that it keeps already stay in any case.
-    pub may_add: bool,
-    /// The `VOLUME` paths of its image.
-    pub declared: &'a [String],
-    /// Those of the deployed image, if it could be read.
-    pub declared_before: Option<&'a [String]>,
-    /// The names of the cluster's volumes.
-    pub existing: &'a [String],
-    /// Whether it gets new volumes.
-    pub renews: bool,
+/// Mounts the kept volumes of each service's first slot in its `pre_start` steps, and in the services that have it in
+/// `volumes_from`. `deployed` has the services before the deployment.
+pub fn share(stack: &mut StackSpec, project: &Project, deployed: &[ServiceSpec]) {
+    let mut sharing = Sharing { stack, project, deployed, done: BTreeSet::new() };
+    project.services.keys().for_each(|key| sharing.inherit(key));
 }
 
-/// Returns whether a service asks for at most one task at a time. `scaled` is the deployed service, if that keeps its scale.
-pub fn has_one_task(spec: &ServiceSpec, scaled: Option<&ServiceSpec>) -> bool {
-    let has_one_replica = |spec: &ServiceSpec| {
-        spec.autoscale.is_none()
-            && spec.mode.as_ref().is_none_or(|mode| matches!(mode, Mode::Replicated(it) if it.replicas <= 1))
-    };
-    has_one_replica(spec)
-        && scaled.is_none_or(has_one_replica)
-        && spec.min_available.is_none()
-        && spec.update.is_none_or(|it| it.order() != Order::StartFirst && it.canary == 0)
+struct Sharing<'a> {
+    stack: &'a mut StackSpec,
+    project: &'a Project,
+    deployed: &'a [ServiceSpec],
+    done: BTreeSet<&'a str>,
 }
 
-/// Returns a service's mounts.
-pub fn mounts_of(spec: &ServiceSpec) -> &[Mount] {
-    let container = spec.task.as_ref().and_then(|task| task.container.as_ref());
-    container.map(|container| container.mounts.as_slice()).unwrap_or_default()
-}
-
-/// Returns the mounts of a service's kept anonymous volumes.
-pub fn kept(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
-    mounts_of(spec).iter().filter(|mount| mount.anonymous_origin().is_some())
-}
-
-/// Returns a spec with names for its anonymous volumes. Those of the image follow the file's mounts, sorted by target.
-pub fn named(spec: &ServiceSpec, inputs: &Inputs<'_>) -> ServiceSpec {
-    let of_file = |mount: &Mount| name(&spec.name, mount, FROM_FILE, inputs).unwrap_or_else(|| mount.clone());
-    let mut mounts: Vec<Mount> = mounts_of(spec).iter().map(of_file).collect();
-    // An image that cannot be read, or no longer declares a volume, must not cost the service its data.
-    let inherited =
-        inputs.deployed.into_iter().flat_map(kept).filter(|it| it.anonymous_origin() == Some(FROM_IMAGE));
-    let mut targets: Vec<&str> = inputs.declared.iter().map(|it| it.trim_end_matches('/')).collect();
-    targets.extend(inherited.map(|it| it.target.as_str()));
-    targets.sort_unstable();
-    for target in targets {
-        if !mounts.iter().any(|it| is_same_target(&it.target, target)) {
-            let mount = Mount { kind: Kind::Volume.into(), target: target.to_owned(), ..Default::default() };
-            mounts.extend(name(&spec.name, &mount, FROM_IMAGE, inputs));
+impl<'a> Sharing<'a> {
+    /// Gives a service the volumes of its sources, after they have got those of theirs.
+    fn inherit(&mut self, key: &'a str) {
+        let Some(service) = self.project.services.get(key).filter(|_| self.done.insert(key)) else { return };
+        if let Some(step) = &service.step_of {
+            self.inherit(&step.service);
+            // As in Compose, a step does not get the volumes of a scaled service.
+            if self.spec(&step.service).is_some_and(|spec| has_one_replica(spec)) {
+                let options = VolumeOptions { no_copy: !step.shares_image, ..Default::default() };
+                self.copy(&step.service, key, false, &options, true);
+            }
+            return;
+        }
+        for source in service.volumes_from.iter().rev() {
+            self.inherit(&source.service);
+            let options = VolumeOptions { no_copy: true, ..Default::default() };
+            self.copy(&source.service, key, source.read_only, &options, false);
         }
     }
-    let mut spec = spec.clone();
-    spec.task.get_or_insert_default().container.get_or_insert_default().mounts = mounts;
-    spec
-}
 
-/// Returns the named form of a mount, or `None` if it is not kept.
-fn name(service: &str, mount: &Mount, origin: &str, inputs: &Inputs<'_>) -> Option<Mount> {
-    let target = mount.target.as_str();
-    let before =
-        inputs.deployed.and_then(|it| mounts_of(it).iter().find(|it| is_same_target(&it.target, target)));
-    let known = before.filter(|it| it.anonymous_origin().is_some());
-    if !is_keepable(mount) || (known.is_none() && !inputs.may_add) {
-        return None;
-    }
-    let current = known.map(|it| in_first_slot(&it.source));
-    let newest =
-        inputs.existing.iter().chain(&current).filter_map(|it| generation(it, service, target)).max();
-    let had_one_per_task = match before {
-        Some(before) => is_keepable(before),
-        None => {
-            inputs.deployed.is_some()
-                && inputs
-                    .declared_before
-                    .is_none_or(|paths| paths.iter().any(|it| is_same_target(it, target)))
+    /// At the same target, only a volume of the image gives way; in a step, so does the file's mount that it has from its service.
+    fn copy(&mut self, from: &str, to: &str, read_only: bool, options: &VolumeOptions, is_step: bool) {
+        let (project, deployed, stack) = (self.project, self.deployed, self.stack.name.clone());
+        // A global service has no first slot.
+        let Some(owner) = self.spec(from).filter(|it| matches!(it.mode, None | Some(Mode::Replicated(_))))
+        else {
+            return;
+        };
+        let before = deployed.iter().find(|it| it.name == owner.name);
+        // A volume that another service has written to first would not take over the data of the old task.
+        let awaits_adoption = |mount: &Mount| {
+            is_adopted(mount) && before.into_iter().flat_map(kept).all(|it| it.source != mount.source)
+        };
+        let is_anonymous = |mount: &&Mount| match mount.anonymous_origin() {
+            Some(_) => !awaits_adoption(mount),
+            None => project
+                .services
+                .keys()
+                .any(|key| mount.source.starts_with(&format!("{}.1_", scoped(&stack, key)))),
+        };
+        for shared in mounts_of(owner).iter().filter(is_anonymous).cloned().collect::<Vec<_>>() {
+            let Some(mounts) = self.spec(to).map(mounts_mut) else { return };
+            let gives_way = |mount: &Mount| match mount.anonymous_origin() {
+                Some(origin) => origin == FROM_IMAGE || is_step && origin == FROM_FILE,
+                None => is_step && mount.kind() == Kind::Volume && mount.source.is_empty(),
+            };
+            if mounts.iter().any(|it| is_same_target(&it.target, &shared.target) && !gives_way(it)) {
+                continue;
+            }
+            mounts.retain(|it| !is_same_target(&it.target, &shared.target));
+            // The image's volumes stay last.
+            let index = mounts.iter().take_while(|it| it.anonymous_origin() != Some(FROM_IMAGE)).count();
+            let (source, read_only) = (in_first_slot(&shared.source), read_only || shared.read_only);
+            mounts
+                .insert(index, Mount { source, read_only, volume: Some(options.clone()), ..shared.clone() });
+            let own = self.spec(from).map(mounts_mut).into_iter().flatten();
+            for mount in own.filter(|it| **it == shared && it.anonymous_origin().is_some()) {
+                mount
+                    .volume
+                    .get_or_insert_default()
+                    .labels
+                    .insert(INHERITED_LABEL.to_owned(), "true".to_owned());
+            }
         }
-    };
-    let (source, is_adopted) = match known {
-        _ if inputs.renews => (source(service, target, newest.unwrap_or(0).saturating_add(1)), false),
-        Some(known) => (known.source.clone(), is_adopted(known)),
-        None => (source(service, target, newest.unwrap_or(1)), had_one_per_task),
-    };
-    let mut mount = Mount { source, ..mount.clone() };
-    let labels = &mut mount.volume.get_or_insert_default().labels;
-    labels.insert(KEPT_LABEL.to_owned(), origin.to_owned());
-    labels.extend(is_adopted.then(|| (ADOPTED_LABEL.to_owned(), "true".to_owned())));
-    Some(mount)
+    }
+
+    fn spec(&mut self, key: &str) -> Option<&mut ServiceSpec> {
+        super::spec::spec_of(self.stack, key)
+    }
 }
 
-fn is_adopted(mount: &Mount) -> bool {
-    mount.volume.as_ref().is_some_and(|it| it.labels.contains_key(ADOPTED_LABEL))
+fn has_one_replica(spec: &ServiceSpec) -> bool {
+    spec.autoscale.is_none()
+        && spec.mode.as_ref().is_none_or(|mode| matches!(mode, Mode::Replicated(it) if it.replicas <= 1))
 }
 
-/// Returns whether a mount is a writable local volume per task, which is neither temporary nor opted out.
-fn is_keepable(mount: &Mount) -> bool {
-    let Ok(mount) = model::Mount::try_from(mount.clone()) else { return false };
-    let model::MountKind::Volume { name: None, options } = &mount.kind else { return false };
-    !mount.read_only
-        && !options.is_elsewhere()
-        && !options.says(ANYWHERE_LABEL)
-        && mount.project_path().is_none()
-        && !Template::is_in(&mount.target)
-        && !is_temporary_target(&mount.target)
-}
-
-/// Returns whether an anonymous volume at a mount target holds no data.
-pub(super) fn is_temporary_target(target: &str) -> bool {
-    TEMPORARY.iter().any(|directory| Path::new(target).starts_with(directory))
+fn mounts_mut(spec: &mut ServiceSpec) -> &mut Vec<Mount> {
+    &mut spec.task.get_or_insert_default().container.get_or_insert_default().mounts
 }
 
 /// Returns the notices about volumes that the services start or stop keeping.
@@ -167,7 +143,11 @@ pub fn notices(before: &[ServiceSpec], after: &[&ServiceSpec]) -> Vec<Notice> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::wire::service_spec::Replicated;
+    use proto::{
+        kept_volumes::{Inputs, named},
+        model::anonymous_volumes::source,
+        wire::service_spec::Replicated,
+    };
 
     fn site(mounts: &[&str]) -> ServiceSpec {
         let mut spec = ServiceSpec { name: "site".to_owned(), ..Default::default() };
@@ -194,7 +174,6 @@ mod tests {
     fn a_kept_volume_survives_scaling_and_an_unreadable_image() {
         let deployed = named(&site(&[]), &inputs(&["/data".to_owned()]));
         let scaled = ServiceSpec { mode: Some(Mode::Replicated(Replicated { replicas: 2 })), ..site(&[]) };
-        assert!(has_one_task(&deployed, None) && !has_one_task(&scaled, None));
         let spec = named(&scaled, &Inputs { deployed: Some(&deployed), ..Default::default() });
         assert_eq!(mounts_of(&spec), mounts_of(&deployed));
         assert!(notices(&[deployed], &[&spec]).is_empty());

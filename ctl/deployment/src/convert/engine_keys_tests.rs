@@ -80,7 +80,6 @@ fn entries_that_have_no_effect_get_a_warning() {
         ("links: [db], networks: [back]", "share no network"),
         ("volumes_from: [gone]", "`gone` is not defined"),
         ("volumes_from: ['container:old']", "mount its volumes by name"),
-        ("volumes_from: [db]", "use a named volume"),
         ("pull_policy: build", "no build section"),
         ("pull_policy: every_12h", "x-follow-image"),
     ] {

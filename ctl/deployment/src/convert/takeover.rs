@@ -1,7 +1,8 @@
 //! Decides how a stack replaces the containers of its Compose project, and rejects a takeover that would leave data behind.
 
-use super::{anonymous_volumes::is_temporary_target, scoped};
+use super::scoped;
 use proto::{
+    kept_volumes::is_temporary_target,
     model::{
         anonymous_volumes::in_first_slot,
         mount_options::ANYWHERE_LABEL,

@@ -1,55 +1,48 @@
-//! The notice for a service whose start-first updates fall back to stop-first, or overlap on a host directory.
+//! The notice for a service whose start-first updates fall back to stop-first.
 
 use crate::frontend::Notice;
 use docker_core::words;
 use proto::{
     model::{
-        Mount, MountKind, Template, TemplateField,
-        mount_options::{ANYWHERE_LABEL, SHARED_LABEL},
-        project_files::PATH_LABEL,
-        writers::{is_shared, is_system_path},
+        Mount, Template, TemplateField,
+        host_path::is_host_path,
+        mount_options::SHARED_LABEL,
+        writers::{describe, is_shared, single_writer_source},
     },
-    wire::{self, Service, ServiceSpec, published_port::Mode, rollout_config::Order, service_spec},
+    wire::{Service, ServiceSpec, published_port::Mode, rollout_config::Order},
 };
-use std::path::Path;
 
-/// Returns the notice if a volume or a host-mode port prevents start-first updates, or if they run two writers.
+/// Returns the notice if a volume or a host-mode port prevents start-first updates.
 pub fn notice(service: &Service) -> Option<Notice> {
     let spec = service.spec.as_ref().filter(|_| service.job.is_none())?;
     spec.update.as_ref().filter(|update| update.order() == Order::StartFirst)?;
-    match volume_cause(spec).or_else(|| device_cause(spec)).or_else(|| port_cause(spec)) {
-        Some(cause) => Some(Notice::Note(format!("service {}: {cause}", spec.name))),
-        None => overlap_warning(spec).map(Notice::Warning),
-    }
+    let cause = volume_cause(spec).or_else(|| port_cause(spec))?;
+    Some(Notice::Note(format!("service {}: {cause}", spec.name)))
 }
 
 fn volume_cause(spec: &ServiceSpec) -> Option<String> {
     // The anonymous volumes of a service that did not ask for start-first have their own notice.
     let is_default = spec.update.is_some_and(|update| update.order_is_default);
-    let mounts = spec.task.as_ref()?.container.as_ref()?.mounts.iter();
-    let (mount, volume) = mounts
-        .filter(|it| !is_default || it.anonymous_origin().is_none())
-        .find_map(|mount| Some((mount, exclusive_volume(mount)?)))?;
-    let exception =
-        if spec.min_available.is_some() { ", unless --min-available covers all replicas" } else { "" };
-    if let Some(path) = mount.volume.as_ref().and_then(|options| options.labels.get(PATH_LABEL)) {
+    let container = spec.task.as_ref()?.container.as_ref()?;
+    let shares_paths =
+        [&spec.labels, &container.labels].iter().any(|it| is_shared(&(*it).clone().into_iter().collect()));
+    let mounts = container.mounts.iter().filter(|it| !is_default || it.anonymous_origin().is_none());
+    let (mount, source) = mounts.filter_map(|it| Mount::try_from(it.clone()).ok()).find_map(|mount| {
+        let source = common_to_tasks(single_writer_source(&mount, shares_paths)?)?;
+        Some((mount, source))
+    })?;
+    if let Some(path) = mount.project_path() {
         return Some(format!(
             "a task that writes to {path} is replaced stop-first instead of start-first: mount it with :ro, and keep \
              what tasks write in a named volume with the label {SHARED_LABEL}=true"
         ));
     }
+    let holder = if is_host_path(&source) { "service" } else { "volume" };
     Some(format!(
-        "a task that writes to volume {volume} is replaced stop-first instead of start-first{exception}: if two tasks \
-         can write to it at once, give the volume the label {SHARED_LABEL}=true"
+        "a task that writes to {} is replaced stop-first instead of start-first: if two tasks can write to it at once, give the \
+         {holder} the label {SHARED_LABEL}=true",
+        describe(&source)
     ))
-}
-
-/// Returns the name of a node-local volume that a task must release before its replacement starts.
-fn exclusive_volume(mount: &wire::Mount) -> Option<String> {
-    let mount = Mount::try_from(mount.clone()).ok()?;
-    let MountKind::Volume { options, .. } = &mount.kind else { return None };
-    let name = mount.exclusive_volume().filter(|_| !options.is_elsewhere())?;
-    common_to_tasks(name)
 }
 
 /// Returns a name or path, unless its template gives each task its own.
@@ -62,52 +55,6 @@ fn common_to_tasks(name: &str) -> Option<String> {
         })
     };
     (of_task("old") == of_task("new")).then(|| name.to_owned())
-}
-
-fn checked_mounts(spec: &ServiceSpec) -> Vec<Mount> {
-    let container = spec.task.as_ref().and_then(|task| task.container.as_ref());
-    container
-        .into_iter()
-        .flat_map(|it| &it.mounts)
-        .filter_map(|it| Mount::try_from(it.clone()).ok())
-        .collect()
-}
-
-/// Returns the cause for a volume that binds a host directory, and holds its slot.
-fn device_cause(spec: &ServiceSpec) -> Option<String> {
-    let is_replicated = matches!(spec.mode, None | Some(service_spec::Mode::Replicated(_)));
-    let volume = checked_mounts(spec).iter().find_map(|mount| {
-        let MountKind::Volume { options, .. } = &mount.kind else { return None };
-        options.host_directory().filter(|_| is_replicated && !options.says(ANYWHERE_LABEL))?;
-        common_to_tasks(mount.exclusive_volume()?)
-    })?;
-    Some(format!(
-        "a task that writes to volume {volume} is replaced stop-first instead of start-first if that is on a local disk: \
-         if two tasks can write to it at once, give the volume the label {SHARED_LABEL}=true"
-    ))
-}
-
-/// Warns of two writers of a host directory. Stopping first would add downtime to existing services that only log there.
-fn overlap_warning(spec: &ServiceSpec) -> Option<String> {
-    let container = spec.task.as_ref()?.container.as_ref()?;
-    if is_shared(&spec.labels.clone().into_iter().collect())
-        || is_shared(&container.labels.clone().into_iter().collect())
-    {
-        return None;
-    }
-    let path = checked_mounts(spec).iter().find_map(|mount| {
-        let path = match &mount.kind {
-            MountKind::Bind { source, .. } if !mount.read_only => source.as_str(),
-            MountKind::Volume { options, .. } => mount.exclusive_volume().and(options.host_directory())?,
-            MountKind::Bind { .. } | MountKind::Tmpfs { .. } => return None,
-        };
-        common_to_tasks(path).filter(|_| !is_system_path(Path::new(path)))
-    })?;
-    Some(format!(
-        "service {}: with start-first, the old and the new task both write to host path {path}, which \
-         corrupts a database: use stop-first; if both may write, give the service the label {SHARED_LABEL}=true",
-        spec.name
-    ))
 }
 
 fn port_cause(spec: &ServiceSpec) -> Option<String> {
@@ -143,31 +90,22 @@ mod tests {
     }
 
     #[test]
-    fn only_a_volume_with_a_single_writer_prevents_start_first() {
-        let volume = |options: &str| exclusive_volume(&mount::parse(&format!("dst=/a,{options}")).unwrap());
-        assert_eq!(volume("src=data").as_deref(), Some("data"));
-        assert_eq!(volume("src=data,volume-label=shoal.anywhere").as_deref(), Some("data"));
-        for options in ["src=data,ro", "src=data,volume-label=shoal.shared", "src=data-{{.Task.ID}}"] {
-            assert_eq!(volume(options), None, "{options}");
-        }
-    }
-
-    #[test]
-    fn two_writers_of_a_host_directory_get_a_warning_unless_they_share_it() {
-        let with_mount = |options: &str| {
+    fn only_data_with_a_single_writer_prevents_start_first() {
+        let cause = |options: &str| {
             let mut spec = ServiceSpec::default();
             let container = spec.task.get_or_insert_default().container.get_or_insert_default();
             container.mounts.push(mount::parse(&format!("dst=/a,{options}")).unwrap());
-            spec
+            volume_cause(&spec)
         };
-        let mut spec = with_mount("type=bind,src=/srv/db");
-        assert!(overlap_warning(&spec).unwrap().contains("host path /srv/db"));
-        spec.labels.insert(SHARED_LABEL.to_owned(), "true".to_owned());
-        assert_eq!(overlap_warning(&spec), None);
-        for source in ["/srv/db,ro", "/var/run/docker.sock"] {
-            assert_eq!(overlap_warning(&with_mount(&format!("type=bind,src={source}"))), None, "{source}");
+        assert!(cause("src=data,volume-label=shoal.anywhere").unwrap().contains("writes to volume data"));
+        assert!(cause("type=bind,src=/srv/db").unwrap().contains("give the service the label"));
+        for options in [
+            "src=data,ro",
+            "src=data,volume-label=shoal.shared",
+            "src=data-{{.Task.ID}}",
+            "type=bind,src=/run/a",
+        ] {
+            assert_eq!(cause(options), None, "{options}");
         }
-        let device = with_mount("src=db,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/srv/db");
-        assert!(device_cause(&device).unwrap().contains("volume db"));
     }
 }

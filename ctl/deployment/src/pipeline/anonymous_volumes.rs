@@ -1,7 +1,7 @@
 //! Reads the `VOLUME` paths of a stack's images, and adds the anonymous volumes that its services keep.
 
 use crate::{
-    convert::anonymous_volumes::{self as rules, Inputs, has_one_task, kept, named},
+    convert::anonymous_volumes as rules,
     error::DeployError,
     frontend::Notice,
     parse::choice::ResolveImage,
@@ -12,6 +12,7 @@ use proto::{
     client::Client,
     convert::registry_of,
     image_reference::CLUSTER_REGISTRY,
+    kept_volumes::{Inputs, keeps_volumes, kept, named},
     wire::{ApplyStackRequest, ApplyStackResponse, ListClusterVolumesRequest, RegistryLogin, ServiceSpec},
 };
 use std::collections::BTreeMap;
@@ -28,7 +29,7 @@ pub async fn keep(
     for service in &mut request.spec.get_or_insert_default().services {
         let Some(spec) = &mut service.spec else { continue };
         let deployed = present.iter().find(|it| it.name == spec.name);
-        let may_add = has_one_task(spec, if service.keep_scale { deployed } else { None });
+        let may_add = keeps_volumes(spec);
         if may_add {
             logins.insert(image_of(spec).to_owned(), request.registry_logins.get(&spec.name));
         }

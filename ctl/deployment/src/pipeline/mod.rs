@@ -205,6 +205,8 @@ impl<'a> Deployment<'a> {
         let warnings =
             anonymous_volumes::keep(self.client, &mut self.request, &self.pinned.services, when, renews)
                 .await?;
+        let spec = self.request.spec.get_or_insert_default();
+        crate::convert::anonymous_volumes::share(spec, &self.project.loaded.project, &self.pinned.services);
         warnings.into_iter().for_each(|warning| self.output.warn(warning));
         Ok(())
     }

@@ -73,11 +73,12 @@ async fn rewrite(
         deployed,
         cluster: Default::default(),
         deployer,
+        unsendable: Default::default(),
     };
     survey.cluster = client.inventory().inspect_project(survey.request()).await?.into_inner();
     if let Some(run) = read.run() {
         survey.tracked = Some(git::tracked_in_run(run, Path::new(&read.checkout.directory)));
-    } else if !survey.data_paths().is_empty() {
+    } else {
         match git::tracked_files(Path::new(&read.checkout.directory)).await {
             Ok(tracked) => survey.tracked = tracked,
             Err(error) => output.warn(format!(
@@ -86,6 +87,8 @@ async fn rewrite(
             )),
         }
     }
+    survey.find_unsendable(args.project_files_limit);
+    request.replaced_services = survey.stale_services();
     let mut plan = Plan::new(&survey, spec, args.project_files_limit);
     for check in mem::take(&mut plan.checks) {
         let response = client.inventory().inspect_project(check.request(&read.stack)).await?;

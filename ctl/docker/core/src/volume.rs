@@ -7,7 +7,10 @@ use crate::{
     version::ApiVersion,
 };
 use proto::{
-    model::mount_options::{ANONYMOUS_LABEL, LOCAL_DRIVER},
+    model::{
+        mount_options::{ANONYMOUS_LABEL, LOCAL_DRIVER},
+        retired::is_retired,
+    },
     wire::{CreateVolumeRequest, LocalVolume, PruneVolumesRequest},
 };
 use serde::{Deserialize, Serialize, de::IgnoredAny};
@@ -103,6 +106,7 @@ pub fn prune_request(filters: &Filters, version: ApiVersion) -> Result<PruneVolu
 pub fn is_pruned_by(volume: &LocalVolume, request: &PruneVolumesRequest) -> bool {
     let label = |name: &str| volume.labels.get(name).map(String::as_str);
     volume.users.is_empty()
+        && !is_retired(&volume.name)
         && driver(volume) == LOCAL_DRIVER
         && volume.driver_options.is_empty()
         && (request.all || is_anonymous(volume))

@@ -49,7 +49,7 @@ pub fn describe_snapshots(node: &str, snapshots: &[NodeSnapshots]) -> Option<Str
     (!counts.is_empty()).then(|| format!("node {node} has the only copy of {}", counts.join(", ")))
 }
 
-/// Whether a service needs the data, and `--move-volumes` moves it.
+/// Whether a service needs the data, and a drain moves it.
 pub fn is_used_volume(data: &NodeData) -> bool {
     data.is_movable.unwrap_or(!data.name.starts_with('/')) && !data.services.is_empty()
 }
@@ -69,7 +69,7 @@ fn describe(node: &str, data: &[NodeData], departure: Departure) -> Option<Strin
     }
     if data.iter().any(is_used_volume) {
         lines.push(match departure {
-            Departure::Drain => format!("To move the volumes: shoal node drain --move-volumes {node}"),
+            Departure::Drain => format!("To move the volumes: shoal node drain {node}"),
             Departure::Removal => "To restore a snapshot: shoal volume restore NAME".to_owned(),
         });
     }
@@ -122,7 +122,7 @@ To start without the data: shoal service leave-data SERVICE";
     fn the_first_remedy_for_a_volume_keeps_its_data() {
         let data = [NodeData { name: "db".into(), services: vec!["db".into()], ..Default::default() }];
         for (departure, remedy) in [
-            (Departure::Drain, "To move the volumes: shoal node drain --move-volumes w1"),
+            (Departure::Drain, "To move the volumes: shoal node drain w1"),
             (Departure::Removal, "To restore a snapshot: shoal volume restore NAME"),
         ] {
             assert_eq!(describe("w1", &data, departure).unwrap().lines().nth(2), Some(remedy));

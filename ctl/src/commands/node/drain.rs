@@ -1,6 +1,6 @@
 //! `node drain`.
 
-use super::{Session, anonymous_volumes, data, own_name, switchover, update};
+use super::{Session, data, own_name, switchover, update};
 use crate::{
     args::node::{DrainArgs, UpdateArgs},
     client::Client,
@@ -8,8 +8,10 @@ use crate::{
     error::CliError,
     output::drains,
 };
+use health::quote;
 use proto::wire::{GetNodeRequest, ListNodeDataRequest, ListTasksRequest, NodeState, Task};
 use std::time::{Duration, Instant};
+use tonic::{Code, Status};
 
 /// How often it is looked what is left on a node.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
@@ -29,8 +31,8 @@ pub async fn run(session: &Session, args: DrainArgs) -> Result<(), CliError> {
     };
     update::check(&change)?;
     let client = session.client().await?;
-    if args.move_volumes || (!args.detach && anonymous_volumes::are_on(&client, &args.nodes).await) {
-        return Box::pin(drain_with_volumes(session, &args.nodes, &change, args.move_volumes)).await;
+    if !args.keep_volumes && has_data(&client, &args.nodes).await? {
+        return Box::pin(drain_with_volumes(session, &args.nodes, &change, args.detach)).await;
     }
     let mut refusals = Refusals::default();
     let mut drained = Vec::new();
@@ -48,25 +50,53 @@ pub async fn run(session: &Session, args: DrainArgs) -> Result<(), CliError> {
     refusals.finish()
 }
 
+/// Returns whether services need data on the nodes, and fails if a drain cannot move some of it.
+async fn has_data(client: &Client, nodes: &[String]) -> Result<bool, CliError> {
+    let mut is_any = false;
+    for node in nodes {
+        let request = ListNodeDataRequest { node: own_name::resolve(client, node).await? };
+        let data = match switchover::remaining_data(client, request).await {
+            // The drain itself reports these.
+            Err(status)
+                if matches!(
+                    status.code(),
+                    Code::NotFound | Code::InvalidArgument | Code::PermissionDenied
+                ) =>
+            {
+                continue;
+            }
+            listed => listed.map_err(CliError::cluster)?.data,
+        };
+        if let Some(fixed) = data.iter().find(|it| !it.services.is_empty() && !data::is_used_volume(it)) {
+            let (name, services) = (quote::one_line(&fixed.name), fixed.services.join(", "));
+            return Err(CliError::cluster(Status::failed_precondition(format!(
+                "cannot drain node {node}: {services} would wait for {name}, which may be large and so moves only by name: run \
+                 `shoal volume move {name} NODE` first, or leave the data there with --keep-volumes"
+            ))));
+        }
+        is_any |= data.iter().any(data::is_used_volume);
+    }
+    Ok(is_any)
+}
+
 /// Empties one node at a time. Its volumes move first, because a drain would stop their services for the whole copy.
 async fn drain_with_volumes(
     session: &Session,
     nodes: &[String],
     change: &UpdateArgs,
-    moves_named: bool,
+    detaches: bool,
 ) -> Result<(), CliError> {
     let mut operations = Operations::connect(session).await?;
     for node in nodes {
-        let moved = if moves_named {
-            move_volumes(session, &mut operations, node).await
-        } else {
-            anonymous_volumes::move_away(session, &mut operations, node).await
-        };
-        moved.inspect_err(|_| session.printer.warning(&format!("node {node} was not drained")))?;
+        move_volumes(session, &mut operations, node).await.inspect_err(|_| {
+            session.printer.note(&format!(
+                "Node {node} was not drained. To leave its volumes there, add --keep-volumes"
+            ));
+        })?;
         update::carry_out(session, &operations.client, node, change).await?;
         // Waiting only reads.
         tokio::select! {
-            emptied = wait(session, &operations.client, node) => emptied?,
+            emptied = async { if detaches { Ok(()) } else { wait(session, &operations.client, node).await } } => emptied?,
             _ = operations.interrupts.recv() => {
                 return Err(CliError::Canceled(format!("node {node} continues to drain: see 'shoal node ps {node}'")));
             }

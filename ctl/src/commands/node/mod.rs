@@ -1,7 +1,6 @@
 //! `shoal node`.
 
 mod add;
-mod anonymous_volumes;
 mod data;
 mod drain;
 mod inspect;

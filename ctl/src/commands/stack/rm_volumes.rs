@@ -17,7 +17,7 @@ use crate::{
     },
 };
 use proto::{
-    model::{Problems, host_path::is_host_path},
+    model::{Problems, host_path::is_host_path, retired::is_retired},
     wire::{
         ClusterVolume, GetStackRequest, ListClusterVolumesRequest, RemoveClusterVolumeRequest,
         VolumeBackupStatus,
@@ -54,7 +54,7 @@ pub async fn confirm(session: &Session, client: &Client, args: &RmArgs) -> Resul
     }
     let request = ListClusterVolumesRequest { sizes: !args.force, ..Default::default() };
     let listed = cluster_volumes::list(session, client, request).await?.volumes.into_iter();
-    let owned = listed.filter(|copy| stacks.contains(&copy.stack));
+    let owned = listed.filter(|copy| stacks.contains(&copy.stack) && !is_retired(copy.name()));
     let (defined, kept): (Vec<_>, Vec<_>) = owned.partition(|copy| copy.is_defined_by_stack);
     for copy in kept {
         let (name, node) = (copy.name(), &copy.hostname);

@@ -2,7 +2,7 @@
 
 use super::operation::Operations;
 use crate::{
-    args::volume_backups::RestoreArgs,
+    args::{volume::UndeleteArgs, volume_backups::RestoreArgs},
     commands::{
         Session,
         image::{SaveError, save::check_output},
@@ -14,7 +14,7 @@ use crate::{
 };
 use proto::wire::{
     VolumeSnapshotSelector,
-    start_volume_operation_request::{Kind, Restore},
+    start_volume_operation_request::{Kind, Restore, Undelete},
 };
 use std::{
     io::{self, Write},
@@ -43,6 +43,14 @@ pub async fn run(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
         project_delivery::verify_matching(session, |spec| restored.services.contains(&spec.name)).await?;
     }
     Ok(session.printer.line(&args.new_name.unwrap_or(args.name))?)
+}
+
+/// Restores a retired copy, and prints the name of its volume.
+pub async fn undelete(session: &Session, args: UndeleteArgs) -> Result<(), CliError> {
+    let mut operations = Operations::connect(session).await?;
+    let restored = operations.run(&args.name, args.node, Kind::Undelete(Undelete {})).await?;
+    operations.await_services(&restored).await?;
+    Ok(session.printer.line(&restored.volumes.join(", "))?)
 }
 
 /// Writes a snapshot to stdout, or to a file that is replaced only on success.

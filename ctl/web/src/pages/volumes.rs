@@ -9,9 +9,12 @@ use crate::{
     },
 };
 use maud::{Markup, html};
-use proto::wire::{
-    ClusterVolume, ListClusterVolumesRequest, ListVolumeBackupsRequest, ListVolumeBackupsResponse,
-    ReplicatedVolume, VolumeBackupStatus, cluster_volume, replicated_volume::State,
+use proto::{
+    model::retired::is_retired,
+    wire::{
+        ClusterVolume, ListClusterVolumesRequest, ListVolumeBackupsRequest, ListVolumeBackupsResponse,
+        ReplicatedVolume, VolumeBackupStatus, cluster_volume, replicated_volume::State,
+    },
 };
 use tonic::Status;
 
@@ -27,7 +30,8 @@ const LIST: List<8> = List {
 const SET_POLICY: &str = "shoal volume update --backup @daily VOLUME";
 
 pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
-    let listed = api.list_cluster_volumes(ListClusterVolumesRequest::default()).await?;
+    let mut listed = api.list_cluster_volumes(ListClusterVolumesRequest::default()).await?;
+    listed.volumes.retain(|it| !is_retired(it.name()));
     let backups = backups(api, "").await?;
     let replicated = health::replicated_volumes(api.0.clone()).await?;
     Ok(html! {

@@ -333,7 +333,10 @@ fn a_volume_is_authorized_by_its_owner_whatever_its_name() {
     harness.create(service("bank_db").of_stack("bank").volume("shop_pending{{.Task.Slot}}"));
     harness.create(service("backup").volume("uploads"));
     let may_mount = |mount| {
-        may(&shop_operator(), &harness.state, &creating(&harness, new_service().mount(mount))).is_ok()
+        let spec = new_service().mount(mount).build();
+        let created = crate::updater::new_service(proto::model::ServiceId::from_bits(9), spec, harness.now);
+        let changes = vec![Change::PutService(Box::new(created))];
+        may(&shop_operator(), &harness.state, &Transaction { expect: Vec::new(), changes }).is_ok()
     };
     for (name, expected) in [
         ("uploads", true),

@@ -74,6 +74,11 @@ pub enum BackupError {
         "volume {0} has no restore to undo: its node has no `.replaced-TIME` copy of it; see `shoal volume ls --cluster`"
     )]
     NothingReplaced(String),
+    /// No node has a retired copy of the volume.
+    #[error(
+        "no retired copy of {0} was found: see `shoal volume ls --retired`, or restore a snapshot with `shoal volume restore`"
+    )]
+    NothingRetired(String),
     #[error(
         "service {service} mounts volume {volume}, which has the replaced data: remove that mount, and retry"
     )]

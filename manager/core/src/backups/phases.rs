@@ -15,7 +15,7 @@ use crate::state::{
         Retirement,
     },
 };
-use proto::model::{BackupPolicy, NodeId, Timestamp};
+use proto::model::{BackupPolicy, NodeId, Timestamp, retired::Reason};
 use std::collections::BTreeSet;
 
 /// Errors quote the output of commands, and are replicated.
@@ -205,7 +205,7 @@ pub(crate) fn end(
                 volume.name
             ));
         } else {
-            changes.push(BackupChange::PutRetirement(retirement(operation, volume, target, "aborted")));
+            changes.push(BackupChange::PutRetirement(retirement(operation, volume, target, Reason::Aborted)));
         }
     }
     changes.push(finished(operation, error, notes, now));

@@ -83,6 +83,7 @@ pub fn start(
         Kind::Restore(options) if options.undo => planner.undo(name, node, options)?,
         Kind::Restore(options) => planner.restore(name, node, options)?,
         Kind::Relocate(options) => planner.relocate(name, node, &options.to_node)?,
+        Kind::Undelete(_) => planner.undelete(name, node)?,
         Kind::Verify(_) => planner.verify(name, node)?,
         Kind::Remove(options) => planner.remove(name, node, options)?,
     };

@@ -82,7 +82,7 @@ pub(super) fn needs_request(state: &State, copy: &VolumeRecord) -> bool {
         && policy_of(state, &copy.name, copy.node).is_none_or(|policy| policy.cron.is_none())
 }
 
-/// Returns whether `node drain --move-volumes` moves a copy. One with a standby switches over instead.
+/// Returns whether `node drain` moves a copy. One with a standby switches over instead.
 pub fn moves_with_node(state: &State, copy: &VolumeRecord) -> bool {
     (!is_host_path(&copy.name) || is_copyable(state, copy))
         && !needs_request(state, copy)

@@ -31,7 +31,6 @@ use crate::{
             volumes::{Contents, Owner, Storage, VolumeRecord},
         },
     },
-    volumes::stand_ins,
 };
 use proto::model::{
     DesiredState, NodeId, ServiceId, ServiceSpec, SlotKey, TaskState, TaskStatus, Timestamp,
@@ -48,14 +47,13 @@ pub(crate) fn group(state: &State, name: &str, node: NodeId) -> Vec<String> {
     let is_requested = state.volume(name, node).is_some_and(|copy| needs_request(state, copy));
     let (mut names, mut queue) = (vec![name.to_owned()], with_companions(mounters(state, name, node)));
     while let Some(mounter) = queue.pop() {
-        for claim in claims(mounter.spec).filter(|claim| claim.binds) {
+        for claim in claims(mounter.spec).filter(|claim| claim.binds && !claim.is_system()) {
             let source = mounter.expand(claim.source);
             let follows = |copy: &VolumeRecord| {
                 // A restore must not depend on a snapshot of data that the slot can run without.
                 let fails_over = !is_ready(state, node)
                     && !is_restorable(state, &copy.name, node)
-                    && (state.dispensable_home(mounter.spec, mounter.slot, claim.source).is_some()
-                        || !stand_ins(state, mounter.spec, &copy.name, node).is_empty());
+                    && state.dispensable_home(mounter.spec, mounter.slot, claim.source).is_some();
                 is_copyable(state, copy) && (is_requested || !needs_request(state, copy)) && !fails_over
             };
             let other = match root_of(state, &source, node) {
@@ -232,13 +230,10 @@ fn check_slot(mounter: Mounter<'_>, name: &str, operation: &Operation) -> Result
             continue;
         }
         let has_files = |copy: &VolumeRecord| copy.contents != Contents::Empty;
-        let is_missing = if state.homes_of(spec, slot).any(|home| home == (claim.source, source)) {
-            !stand_ins(state, spec, &path, source).contains(&target)
-        } else {
-            !claim.is_device
+        let is_missing = state.homes_of(spec, slot).any(|home| home == (claim.source, source))
+            || !(claim.is_device || claim.is_system() && claim.creates)
                 && state.volumes_named(&path).any(has_files)
-                && !state.volume(&path, target).is_some_and(has_files)
-        };
+                && !state.volume(&path, target).is_some_and(has_files);
         if is_missing && !is_sent(state, spec, claim.source) {
             return Err(BackupError::HostPath { service, path, node });
         }

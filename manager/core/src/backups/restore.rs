@@ -7,7 +7,6 @@ use super::{
     relocation,
     select::{check_access, check_whole, find_snapshot, is_ready, owns},
     sources,
-    switch::replaced_prefix,
 };
 use crate::{
     queries::backups::{copy_of, is_per_node, set_of},
@@ -21,7 +20,11 @@ use crate::{
     },
 };
 use proto::{
-    model::{BackupMode, Name, NodeId, host_path::is_host_path},
+    model::{
+        BackupMode, Name, NodeId,
+        host_path::{is_host_path, storage_name},
+        retired::{Reason, Retired},
+    },
     shell::quote_if_needed,
     wire::{self, start_volume_operation_request::Restore},
 };
@@ -112,6 +115,32 @@ impl Planner<'_> {
         relocation::place(state, Operation { notes: vec![note], ..operation }, Some(copy.node), self.now)
     }
 
+    /// Plans the restore of a retired copy on its node: the one with this name, or else the newest of this volume.
+    pub(super) fn undelete(&mut self, name: &str, node: &str) -> Result<Operation, BackupError> {
+        let (state, node) = (self.state, self.requested_node(node)?);
+        let volume = Retired::parse(name).map_or(name, |parts| {
+            let mut paths = state.volumes().map(|copy| copy.name.as_str()).filter(|it| is_host_path(it));
+            paths.find(|path| parts.is_of(path)).unwrap_or(parts.volume)
+        });
+        let mut copies = retired_copies(state, volume).into_iter().map(|(copy, _)| copy);
+        let retired = copies
+            .rfind(|copy| {
+                (volume == name || copy.name == name)
+                    && node.is_none_or(|node| node == copy.node)
+                    && !copy.is_lost(state)
+                    && owns(self.user, &copy.owner)
+            })
+            .ok_or_else(|| BackupError::NothingRetired(name.to_owned()))?;
+        let used = state.volumes_named(volume).filter(|copy| !mounters(state, volume, copy.node).is_empty());
+        let current =
+            used.min_by_key(|copy| copy.node != retired.node).or(state.volume(volume, retired.node));
+        let absent = VolumeRecord { name: volume.to_owned(), ..retired.clone() };
+        let current = current.unwrap_or(&absent);
+        let (entry, note) = undone(state, current, retired)?;
+        let operation = self.operation(OperationKind::Restore { new_name: None }, vec![entry], current.node);
+        relocation::place(state, Operation { notes: vec![note], ..operation }, Some(retired.node), self.now)
+    }
+
     /// Names the volumes that are mounted together with one, and keep their current data while it returns to a snapshot.
     fn warn_of_companions(&mut self, name: &str, node: NodeId, snapshot: &Snapshot) {
         for other in relocation::group(self.state, name, node).iter().skip(1) {
@@ -182,14 +211,22 @@ pub(super) fn divergence_warning(state: &State, name: &str, node: NodeId) -> Opt
 
 /// Returns the volume with the data that the last restore of a copy replaced.
 pub(super) fn last_replaced<'a>(state: &'a State, copy: &VolumeRecord) -> Option<&'a VolumeRecord> {
-    let prefix = replaced_prefix(&copy.name);
-    // The rest of the name is a time that sorts.
-    let replaced = state.volumes_from(&prefix).filter(|it| {
-        it.node == copy.node
-            && it.owner == copy.owner
-            && it.name[prefix.len()..].bytes().all(|byte| byte == b'-' || byte.is_ascii_digit())
-    });
-    replaced.last()
+    let replaced = retired_copies(state, &copy.name).into_iter().rev();
+    replaced
+        .filter(|(it, reason)| *reason == Reason::Replaced && it.node == copy.node && it.owner == copy.owner)
+        .map(|(it, _)| it)
+        .next()
+}
+
+/// Returns the retired copies of a volume, oldest first.
+fn retired_copies<'a>(state: &'a State, name: &str) -> Vec<(&'a VolumeRecord, Reason)> {
+    let prefix = storage_name(name);
+    let copies = state.volumes_from(&prefix).filter_map(|copy| state.volume(&copy.name, copy.node));
+    let mut retired = Vec::from_iter(
+        copies.filter_map(|copy| Some((copy, Retired::parse(&copy.name).filter(|it| it.is_of(name))?))),
+    );
+    retired.sort_by_key(|(_, parts)| parts.time);
+    retired.into_iter().map(|(copy, parts)| (copy, parts.reason)).collect()
 }
 
 /// Returns a copy's entry in the restore that returns it to its replaced data, and a note for the user.
@@ -198,11 +235,10 @@ pub(super) fn undone(
     copy: &VolumeRecord,
     replaced: &VolumeRecord,
 ) -> Result<(OperationVolume, String), BackupError> {
-    if let Some(service) = service_names(&mounters(state, &replaced.name, copy.node)).pop() {
+    if let Some(service) = service_names(&mounters(state, &replaced.name, replaced.node)).pop() {
         return Err(BackupError::ReplacedInUse { volume: replaced.name.clone(), service });
     }
     let volume = OperationVolume::new(&copy.name, &copy.owner, set_of(state, copy).map(|set| set.id));
-    let note =
-        format!("{} has the data of volume {}, which stays until you remove it", copy.name, replaced.name);
+    let note = format!("{} has the data of its retired copy {}", copy.name, replaced.name);
     Ok((OperationVolume { from_volume: Some(replaced.name.clone()), ..volume }, note))
 }

@@ -3,7 +3,6 @@
 use super::{
     BackupError,
     phases::{find, finished},
-    retention::DAY,
     select::is_ready,
     transaction,
 };
@@ -25,24 +24,17 @@ use crate::{
 };
 use proto::model::{
     MountKind, NodeId, Timestamp,
-    host_path::{contains, is_host_path, storage_name},
-    volume_backup::kept_name,
+    host_path::{contains, is_host_path},
+    retired::{RETENTION, Reason},
 };
 use std::collections::BTreeSet;
-
-const REPLACED: &str = "replaced";
 
 /// Returns the name of the volume that receives the data which a commit replaces; empty if there must be none.
 pub fn replaced_name(operation: &Operation, volume: &OperationVolume) -> String {
     match operation.new_name() {
         Some(_) => String::new(),
-        None => kept_name(&volume.name, REPLACED, operation.started_at),
+        None => Reason::Replaced.name(&volume.name, operation.started_at),
     }
-}
-
-/// Returns what precedes the time in each [replaced name](replaced_name) of a volume.
-pub(super) fn replaced_prefix(name: &str) -> String {
-    format!("{}.{REPLACED}-", storage_name(name))
 }
 
 /// Returns the host directory that the services' mounts of a volume bind on a node.
@@ -73,13 +65,13 @@ pub(super) fn retirement(
     operation: &Operation,
     volume: &OperationVolume,
     node: NodeId,
-    label: &str,
+    reason: Reason,
 ) -> Retirement {
     Retirement {
         name: volume.name.clone(),
         node,
         owner: volume.owner.clone(),
-        keep_as: kept_name(&volume.name, label, operation.started_at),
+        keep_as: reason.name(&volume.name, operation.started_at),
         expires: false,
         renamed_at: None,
     }
@@ -146,15 +138,16 @@ fn switch_part(state: &State, operation: &Operation, kept: &[(NodeId, String)], 
                 record(state, &replaced, target, &volume.owner, Status::Unused).map(VolumeChange::Put),
             );
             notes.push(format!(
-                "the replaced data is in volume {replaced} on node {}",
+                "the replaced data is in volume {replaced} on node {} for 48 hours",
                 hostname(state, target)
             ));
         }
         if source != target
             && let Some(copy) = state.volume(&volume.name, source).filter(|copy| !copy.is_lost(state))
         {
-            let (label, period) = if is_move { ("moved", " for 24 hours") } else { ("diverged", "") };
-            let old = Retirement { expires: is_move, ..retirement(operation, volume, source, label) };
+            let (reason, period) =
+                if is_move { (Reason::Moved, " for 48 hours") } else { (Reason::Diverged, "") };
+            let old = Retirement { expires: is_move, ..retirement(operation, volume, source, reason) };
             let node = hostname(state, source);
             notes.push(if copy.is_host_directory() {
                 format!("the directory of {} stays on node {node}, unused; its data is now in the data directory of node {}", copy.name, hostname(state, target))
@@ -236,7 +229,7 @@ pub fn due_retirements(state: &State, now: Timestamp) -> Vec<&Retirement> {
         None => super::mounts::tasks_using(state, &old.name, old.node).is_empty(),
         // While the volume's new node is down, the old copy may be all that is left.
         Some(at) => {
-            now.since(at) >= DAY
+            now.since(at) >= RETENTION
                 && state
                     .volumes_named(&old.name)
                     .all(|copy| copy.status != Status::Used || is_ready(state, copy.node))

@@ -23,11 +23,7 @@ use crate::{
     orchestrator::{must_leave, replace},
     queries::{budget::Budget, followers, slots::SlotTasks, taints},
     scope::Scope,
-    state::{
-        Change, State,
-        derived::{claims::mounted_name, services::slot_spec},
-    },
-    volumes,
+    state::{Change, State, derived::services::slot_spec},
 };
 use proto::model::{
     Availability, DesiredState, IdSource, Node, RolloutOrder, Service, ServiceMode, Task, TaskState,
@@ -132,10 +128,7 @@ fn has_to_move(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
 /// Whether the slot's next task has to return to the data of those before.
 fn has_data(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
     let (spec, _) = slot_spec(service, slot.key);
-    state.homes_of(spec, slot.key).any(|(source, home)| {
-        let name = mounted_name(source, &spec.name, slot.key);
-        name.is_none_or(|name| volumes::stand_ins(state, spec, &name, home).is_empty())
-    })
+    state.homes_of(spec, slot.key).next().is_some()
 }
 
 /// The tasks of a slot that have to leave their nodes, the last one that was stopped included.

@@ -28,19 +28,18 @@ mod host_ports;
 pub mod job;
 pub mod replicated;
 pub mod restart;
+mod single_writer;
 mod spare_capacity;
 pub mod start_order;
 pub mod taints;
-mod unbound_volumes;
 
 use crate::{
-    queries::{placement, slots::SlotTasks, taints::expels},
+    queries::{placement, replication::awaits_switchover, slots::SlotTasks, taints::expels},
     state::{
         Change, NewTask, State,
         derived::{
             services::slot_spec,
             tasks::{holds_node, runs},
-            volume_binding,
         },
         new_task_id,
     },
@@ -59,7 +58,7 @@ pub(crate) fn must_leave(state: &State, task: &Task) -> bool {
     let Some(node) = task.node.and_then(|node| state.node(node)) else { return false };
     match node.spec.availability {
         _ if node.status.state == NodeState::Down => false,
-        Availability::Drain => true,
+        Availability::Drain => !awaits_switchover(state, &task.spec, task.slot, node),
         Availability::Active => {
             placement::first_unmet(node, &task.spec.task.constraints).is_some()
                 || expels(node, &task.spec.task)
@@ -122,16 +121,7 @@ pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: R
 /// Returns whether a slot's next task needs a volume or a host port that its current task holds.
 fn is_exclusive(state: &State, service: &Service, slot: SlotKey) -> bool {
     let (spec, _) = slot_spec(service, slot);
-    let is_written = || match slot {
-        SlotKey::Replica(_) => {
-            state.homes_of(spec, slot).any(|(volume, _)| volume_binding::is_exclusive(&spec.task, volume))
-                || crate::volumes::pending_adoption(state, spec, slot).is_some()
-        }
-        // The next task is on the same node in any case.
-        SlotKey::Node(_) => volume_binding::handed_over(&spec.task).is_some(),
-    };
-    is_written()
-        || unbound_volumes::blocks_replacement(state, service.id, slot, spec)
+    single_writer::blocks_replacement(state, service.id, slot, spec)
         || host_ports::blocks_replacement(state, service.id, slot, spec)
 }
 

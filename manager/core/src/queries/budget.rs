@@ -99,7 +99,7 @@ pub(crate) fn stuck(spec: &ServiceSpec) -> Option<Stuck<'_>> {
         return None;
     }
     let stops_first = |config: &&RolloutConfig| config.order == RolloutOrder::StopFirst;
-    match volume_binding::handed_over(&spec.task) {
+    match volume_binding::single_writer_sources(spec).next() {
         Some(volume) => Some(Stuck::Volume(volume)),
         None => [&spec.update, &spec.rollback].iter().any(stops_first).then_some(Stuck::Order),
     }

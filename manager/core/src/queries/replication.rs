@@ -6,7 +6,7 @@ use crate::state::{
     invariants::{holds::Mounter, replication::is_restored},
 };
 use proto::{
-    model::{NodeId, NodeState, Task, TaskState},
+    model::{Node, NodeId, NodeState, ServiceSpec, SlotKey, Task, TaskState},
     shell::quote_if_needed,
 };
 use replication_core::{group::Group, pair::Phase};
@@ -46,4 +46,17 @@ pub(crate) fn was_killed_on_device(state: &State, task: &Task) -> bool {
     task.status.state == TaskState::Failed
         && task.status.exit.is_some_and(|exit| exit.code == SIGKILL_CODE && !exit.oom_killed)
         && groups.any(|it| it.volumes.keys().any(|name| Mounter::of(state, task, node).mounts(name)))
+}
+
+/// Returns whether a slot runs on a drained node until a switchover stops it, because that is the primary of its data. It thus
+/// outlasts a switchover that fails. A deadline ends this.
+pub(crate) fn awaits_switchover(state: &State, spec: &ServiceSpec, slot: SlotKey, node: &Node) -> bool {
+    let is_mounted = |name: &String| {
+        let specs = state.followers_of(spec).into_iter().map(|follower| &*follower.spec).chain([spec]);
+        specs.into_iter().any(|spec| Mounter { state, spec, slot, node: node.id }.mounts(name))
+    };
+    let mut groups = state.backups().replication.groups.values();
+    node.drain_until.is_none()
+        && matches!(slot, SlotKey::Replica(_))
+        && groups.any(|group| group.pair.primary.node == node.id && group.volumes.keys().any(is_mounted))
 }

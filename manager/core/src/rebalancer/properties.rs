@@ -42,7 +42,7 @@ fn services() -> impl Strategy<Value = Vec<ServiceBuilder>> {
                 3 => spec.max_per_node(3),
                 4 => spec.stays(),
                 // Where tasks write to a volume the old one always stops first.
-                5 => spec.volume("data").min_available("0"),
+                5 => spec.volume("{{.Service.Name}}-{{.Task.Slot}}").min_available("0"),
                 _ => spec,
             };
             spec.memory(quarters.unwrap_or(0) << 28)

@@ -71,10 +71,14 @@ impl Batch<'_> {
         let is_skipped =
             |name: &Name| !selected.contains(name) && (contents.is_none() || release.withholds(name));
         let is_last = waiting(release).all(|name| selected.contains(name));
+        let mut removed = if is_last { obsolete_steps(state, &spec) } else { BTreeSet::new() };
+        if release.options.prune {
+            removed.extend(crate::volumes::displaced(state, &spec, selected));
+        }
         let selection = Selection {
             skipped: spec.services.iter().map(|one| one.spec.name.clone()).filter(is_skipped).collect(),
             reruns: release.reruns.clone(),
-            removed: if is_last { obsolete_steps(state, &spec) } else { BTreeSet::new() },
+            removed,
             prune: is_last && release.options.prune,
             ..Selection::default()
         };

@@ -34,6 +34,8 @@ pub struct Deployment {
     pub origin: Origin,
     /// How the release is applied.
     pub options: Options,
+    /// The services whose tasks are replaced even if their spec is unchanged.
+    pub replaced: BTreeSet<Name>,
 }
 
 /// The start of a deployment or rollback.
@@ -54,11 +56,11 @@ pub fn deploy(
     ids: &NewIds,
     now: Timestamp,
 ) -> Result<Started, Problems> {
-    let Deployment { spec, contents, logins, origin, options } = deployment;
+    let Deployment { spec, contents, logins, origin, options, replaced } = deployment;
     let known = state.stack_named(&spec.name);
     let latest = known.and_then(|stack| state.latest_release(stack.id));
     let selection = Selection {
-        reruns: reruns(state, &spec, latest, options),
+        reruns: &reruns(state, &spec, latest, options) | &replaced,
         removed: batch::obsolete_steps(state, &spec),
         prune: options.prune,
         ..Selection::default()

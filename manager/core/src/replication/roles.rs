@@ -16,7 +16,6 @@ use crate::{
     volumes::{
         has_own_copy,
         rebinding::{follow_primary, revise_group},
-        stand_ins,
     },
 };
 use proto::model::{NodeId, host_path::contains};
@@ -121,14 +120,11 @@ pub(super) fn obstacle(view: View<'_>) -> Option<String> {
 
 /// Returns a copy outside the group that ties one of its slots to the primary.
 fn left_behind(view: View<'_>) -> Option<String> {
-    let (state, primary, standby) = (view.state, view.primary(), view.standby()?);
+    let primary = view.primary();
     for slot in view.slots() {
-        for (source, home) in state.homes_of(slot.spec, slot.slot) {
+        for (source, home) in view.state.homes_of(slot.spec, slot.slot) {
             let name = slot.expand(source);
-            if home == primary
-                && !view.names().any(|inside| contains(inside, &name))
-                && !stand_ins(state, slot.spec, &name, primary).contains(&standby)
-            {
+            if home == primary && !view.names().any(|inside| contains(inside, &name)) {
                 return Some(name);
             }
         }

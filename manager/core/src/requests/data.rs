@@ -20,7 +20,17 @@ use proto::model::{DesiredState, Service, Slot, SlotKey};
 pub fn leave(state: &State, service: &Service, slot: Option<Slot>) -> Result<Transaction, ServiceError> {
     let name = &service.spec.name;
     let asked = slot.map(SlotKey::Replica);
-    let is_asked = |key: &SlotKey| asked.is_none_or(|asked| asked == *key);
+    let copies = |slot| {
+        let homes = state.homes_of(&service.spec, slot);
+        Vec::from_iter(
+            homes.filter_map(move |(source, node)| Some((mounted_name(source, name, slot)?, node))),
+        )
+    };
+    // The slots on one copy leave it together, or it would be split when its node returns.
+    let is_asked = |key: &SlotKey| {
+        asked
+            .is_none_or(|asked| asked == *key || copies(asked).iter().any(|copy| copies(*key).contains(copy)))
+    };
     let mut slots = state.slots_with_data(name);
     // A task that has never run may be waiting for an existing copy.
     let sharing = Sharing::of(state);
@@ -82,7 +92,7 @@ mod tests {
         for number in [1, 2, 3] {
             harness.add(node(number));
         }
-        let db = harness.create(service("db").replicas(2).volume("data"));
+        let db = harness.create(service("db").replicas(2).volume("data-{{.Task.Slot}}"));
         harness.settle();
         let away = harness.live(db)[1].node.unwrap();
         harness.drain(away);

@@ -51,6 +51,17 @@ pub enum NodeError {
         /// The names of the volumes.
         volumes: String,
     },
+    /// The cluster would lose the only copy of volumes.
+    #[error(
+        "node {node} has the only copy of {volumes}: move the data with `shoal node drain {node}` or `shoal volume move`, restore \
+         it elsewhere with `shoal volume restore --node NODE`, or give it up with --force"
+    )]
+    HasVolumes {
+        /// Its hostname.
+        node: String,
+        /// The names of the volumes and host paths.
+        volumes: String,
+    },
     /// Its place in the cluster forbids it.
     #[error(transparent)]
     Membership(#[from] MembershipError),
@@ -106,6 +117,14 @@ fn drain_until(node: &Node, spec: &NodeSpec, now: Timestamp) -> Option<Timestamp
     node.drain_until.filter(|_| is_as_before).or(Some(now + deadline))
 }
 
+/// Checks that the cluster loses no volume if a node leaves or is removed.
+pub fn check_volumes(state: &State, node: NodeId) -> Result<(), NodeError> {
+    match crate::volumes::only_copies(state, node).join(", ") {
+        volumes if volumes.is_empty() => Ok(()),
+        volumes => Err(NodeError::HasVolumes { node: hostname(state, node), volumes }),
+    }
+}
+
 /// Removes a node, whose tasks give up what they hold: to be proposed in order. Without `force` the
 /// node has to be down.
 pub fn remove(
@@ -115,6 +134,9 @@ pub fn remove(
     now: Timestamp,
 ) -> Result<Vec<Transaction>, NodeError> {
     membership::check_removal(node, force)?;
+    if !force {
+        check_volumes(state, node.id)?;
+    }
     let mut snapshots = backups::only_copies(state, node.id, now);
     snapshots.retain(|it| it.count > 0);
     if !force && !snapshots.is_empty() {

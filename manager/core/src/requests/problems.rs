@@ -76,6 +76,7 @@ fn field_of(error: &ServiceError) -> Field {
         | UnderWay(_)
         | NoData(_)
         | AtItsData(_)
+        | Volume(_)
         | VolumeBusy(_)
         | DataStillNeeded { .. }
         | Rollback(_)

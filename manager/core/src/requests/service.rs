@@ -21,6 +21,7 @@ use crate::{
     },
     state::{
         Change, Expect, ObjectId, State, Transaction,
+        derived::claims::{describe, has_data},
         invariants::{
             ports::{Clash, PortNumber},
             route_claims::{check_cancel, check_request},
@@ -28,6 +29,7 @@ use crate::{
         },
     },
     updater::{self, ControlError, GoBack, RollbackError},
+    volumes::{self, VolumeConflict},
 };
 use proto::model::{
     MinAvailable, NetworkId, PayloadKind, Problems, PublishedPort, RolloutReason, Service, ServiceId,
@@ -173,9 +175,10 @@ pub enum ServiceError {
     /// The same, though the service has start-first.
     #[error(
         "--min-available: {min} of {replicas} replicas leaves no task that can be stopped, and each task \
-         must stop before its replacement writes to volume {volume}, even with start-first: use a smaller \
-         number, or add volume-label=shoal.shared=true to the mount if the application supports \
-         concurrent writers"
+         must stop before its replacement writes to {}, even with start-first: use a smaller number or, if \
+         the application supports concurrent writers, add volume-label=shoal.shared=true to the mount; for a host \
+         path, give the service that label; if an image's VOLUME holds no data, mount it with x-anywhere",
+        describe(.volume)
     )]
     NothingToSpareWithData {
         /// What is to stay up.
@@ -242,6 +245,9 @@ pub enum ServiceError {
          drain), then run leave-data again"
     )]
     AtItsData(String),
+    /// It would split a volume, or give it a second owner.
+    #[error(transparent)]
+    Volume(#[from] VolumeConflict),
     /// An operation is using one of its volumes.
     #[error(transparent)]
     VolumeBusy(#[from] backups::Busy),
@@ -306,7 +312,7 @@ pub(super) fn create_with(
     let rests_on = needs::rests_on(state, None, &spec);
     let new = cron::updated(None, updater::new_service(id, spec, now), now);
     claims.check(state, None, &new)?;
-    Ok(put(0, ports::claim(state, None, new)?).resting_on(rests_on))
+    put_checked(state, 0, ports::claim(state, None, new)?, claims).map(|it| it.resting_on(rests_on))
 }
 
 /// Updates a service. `version` is that of the service as the user last saw it: any since its spec
@@ -381,7 +387,8 @@ pub(super) fn update_to(
     let updated = cron::updated(Some(service), updater::begin_update(service, spec, now), now);
     let updated = autoscale::forgotten(updated);
     claims.check(state, Some(service), &updated)?;
-    Ok(put(service.version, ports::claim(state, Some(service), updated)?).resting_on(rests_on))
+    let updated = ports::claim(state, Some(service), updated)?;
+    Ok(put_checked(state, service.version, updated, claims)?.resting_on(rests_on))
 }
 
 /// Rolls a service back to its previous spec, or to another that it had.
@@ -456,7 +463,8 @@ fn come_back(state: &State, service: &Service, restored: Service) -> Result<Tran
     }
     let restored = autoscale::forgotten(restored);
     let rests_on = needs::rests_on(state, Some(&service.spec), &restored.spec);
-    Ok(put(service.version, ports::claim(state, Some(service), restored)?).resting_on(rests_on))
+    let restored = ports::claim(state, Some(service), restored)?;
+    Ok(put_checked(state, service.version, restored, Claims::Checked)?.resting_on(rests_on))
 }
 
 /// Removes a service, whose tasks are stopped first. Removing it twice is no error.
@@ -473,6 +481,24 @@ pub fn check_not_edge(service: &Service) -> Result<(), ServiceError> {
 pub(super) fn put(version: u64, service: Service) -> Transaction {
     let expect = vec![Expect { object: ObjectId::Service(service.id), version }];
     Transaction { expect, changes: vec![Change::PutService(Box::new(service))] }
+}
+
+/// Like [`put`], but checks the service's volumes, unless its deployment is checked as a whole.
+fn put_checked(
+    state: &State,
+    version: u64,
+    service: Service,
+    claims: Claims,
+) -> Result<Transaction, ServiceError> {
+    let (spec, transaction) = (service.spec.clone(), put(version, service));
+    if matches!(claims, Claims::Checked) && has_data(&spec) {
+        let mut after = state.clone();
+        // Proposing reports a transaction that the state rejects.
+        if after.apply(&transaction).is_ok() {
+            volumes::check_service(state, &after, &spec)?;
+        }
+    }
+    Ok(transaction)
 }
 
 /// Refuses a version from before the spec last changed.

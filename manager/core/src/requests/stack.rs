@@ -22,6 +22,7 @@ use proto::{
         Content, Id, IdSource, Name, Network, NetworkId, NetworkSpec, PayloadId, PayloadKind, PayloadName,
         Problems, RestartCondition, RolloutState, Service, ServiceId, ServiceSpec, Stack, StackCondition,
         StackId, StackService, StackSpec, Timestamp, field_path::REPLICAS, problem::Subject, stack::stack_of,
+        writers::COMPOSE_PROJECT_LABEL,
     },
     wire::ErrorObject,
 };
@@ -317,7 +318,10 @@ impl Work {
             }
             return;
         };
-        if stack_of(&present.spec.labels) != Some(stack.as_str()) {
+        let is_own = stack_of(&present.spec.labels) == Some(stack.as_str());
+        if !is_own && present.spec.labels.get(COMPOSE_PROJECT_LABEL).is_some_and(|it| it == stack.as_str()) {
+            self.problems.add(&subject, "the Compose project of the same name has this network: deploy with --replace-containers on its node, or run `docker compose down` first");
+        } else if !is_own {
             self.problems.add(
                 &subject,
                 "a network with this name already exists outside the stack: set external: true to use it, or \

@@ -44,6 +44,8 @@ pub(super) struct Need<'a> {
     pub flees: bool,
     /// The node that its slot returns to, even under resource pressure.
     pub home: Option<NodeId>,
+    /// Whether it may start on a drained node, which is still the primary of its data.
+    pub ignores_drain: bool,
     /// A volume or host path that it needs, with the nodes that have it.
     pub data: Option<(String, Nodes)>,
     /// The fitting nodes that are best for its data, and for the services that share it.
@@ -109,6 +111,7 @@ impl<'a> Need<'a> {
             avoid: BTreeSet::new(),
             flees: false,
             home: None,
+            ignores_drain: false,
             data: None,
             shortlist: None,
             rules: Rc::default(),
@@ -270,6 +273,9 @@ fn state<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
         (NodeState::Unknown, _) => Some(Unfit::Unregistered),
         // The orchestrator has chosen the node of a proxy or follower, whatever its availability.
         (NodeState::Ready, _) if need.spec.task.edge || need.spec.task.follows.is_some() => {
+            (!room.is_connected).then_some(Unfit::Disconnected)
+        }
+        (NodeState::Ready, Availability::Drain) if need.ignores_drain => {
             (!room.is_connected).then_some(Unfit::Disconnected)
         }
         (NodeState::Ready, Availability::Drain) => Some(Unfit::Drained),

@@ -56,7 +56,7 @@ use crate::{
     Decision,
     liveness::node_as_seen,
     networks::networks_of,
-    queries::{contacts::Liveness, failover, slots::last_node},
+    queries::{contacts::Liveness, failover, replication::awaits_switchover, slots::last_node},
     state::{Change, State, invariants::holds::pending_reason},
     volumes::{self, Location, Sharing},
 };
@@ -325,6 +325,7 @@ impl<'a> Placing<'a> {
             Need::of(task, scarce, networks).with_followers(self.state).under(self.company.rules());
         let bound = self.state.homes_of(&task.spec, task.slot).next().map(|(_, node)| node);
         need.home = bound.or_else(|| last_node(self.state, task.service, task.slot, task.task_version));
+        need.ignores_drain = awaits_switchover(self.state, &task.spec, task.slot, self.rooms[own].node);
         match filter::check(&self.rooms[own], &need) {
             Ok(()) => {
                 let generic = self.rooms.take(own, &need);

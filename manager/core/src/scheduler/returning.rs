@@ -22,10 +22,13 @@ impl<'a> Placing<'a> {
     /// Places the tasks of a group whose data affects their node, or reports why they wait. Returns the others.
     pub(super) fn return_to_data(
         &mut self,
-        tasks: Vec<&'a Task>,
+        mut tasks: Vec<&'a Task>,
         networks: &[&'a Network],
         has_others: bool,
     ) -> Vec<&'a Task> {
+        tasks.retain(|task| {
+            volumes::unfenced_writer(self.state, task).inspect(|reason| self.say(task, reason)).is_none()
+        });
         if tasks.first().is_none_or(|task| !has_claims(self.state, &task.spec)) {
             return tasks;
         }
@@ -78,7 +81,7 @@ impl<'a> Placing<'a> {
             }
         };
         match &location.required {
-            None if location.preferred.is_empty() && location.group.is_empty() => return false,
+            None if location.is_free() => return false,
             Some((name, nodes)) if nodes.len() == 1 => {
                 nodes.iter().for_each(|&home| self.place_at_home(task, name, home, networks));
             }
@@ -121,7 +124,7 @@ pub(super) fn restrict(
     location: &Location<'_>,
 ) {
     need.data.clone_from(&location.required);
-    if location.group.is_empty() && location.preferred.is_empty() {
+    if location.is_free() {
         return;
     }
     let fits = |room: &&NodeCapacity<'_>| !need.avoid.contains(&room.id) && filter::check(room, need).is_ok();
@@ -136,7 +139,7 @@ pub(super) fn restrict(
         prefer(&|room| filter::check_node(room, &other).is_ok());
         prefer(&|room| filter::check_room(room, &other).is_ok());
     }
-    if !location.group.is_empty() {
+    if !location.group.is_empty() || location.holds_replicas {
         let (cpus, memory) = reservations(state, location.group.iter().copied().chain([need.spec]));
         prefer(&|room| room.free.nano_cpus >= cpus && room.free.memory_bytes >= memory);
     }

@@ -12,8 +12,9 @@ pub(super) const FIXED_ADDRESS_LEVEL: u32 = 11;
 pub(super) const VOLUMES_LEVEL: u32 = 13;
 /// The first level at which everything that a stack writes on a node's disk is a volume.
 pub(super) const STORAGE_LEVEL: u32 = 14;
-/// The first level at which an adopted anonymous volume holds its slot while its node is down.
-pub(super) const ADOPTION_LEVEL: u32 = 15;
+/// The first level at which one name is one copy. A system path holds no slot, and while its node is down, an anonymous volume holds
+/// any slot but that of an otherwise stateless service with several replicas.
+pub(super) const SINGLE_COPY_LEVEL: u32 = 15;
 
 impl State {
     /// Returns whether the cluster has reached a feature level.

@@ -7,17 +7,22 @@ use super::{
     Event, ObjectId, State,
     apply::put,
     derived::{
-        anonymous_volumes::is_dispensable,
+        anonymous_volumes::{fails_over, is_dispensable},
         claims::{is_host_path, mounted_name},
         nodes::is_available,
         tasks::is_live,
         volume_binding::kept_volumes,
     },
     invariants::holds::is_fenced,
-    records::volumes::{Contents, Status, VolumeRecord},
+    levels::SINGLE_COPY_LEVEL,
+    records::{
+        backups::Retirement,
+        volumes::{Contents, Status, VolumeRecord},
+    },
 };
 use proto::model::{
-    Name, NodeId, REVISIONS_MAX, ServiceId, ServiceSpec, SlotKey, Task, TaskId, stack::stack_of,
+    Name, NodeId, REVISIONS_MAX, ServiceId, ServiceSpec, SlotKey, Task, TaskId, retired::Reason,
+    stack::stack_of,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, sync::Arc};
@@ -63,7 +68,9 @@ impl State {
         self.claims(spec).filter(|claim| claim.binds).filter_map(move |claim| {
             let key = VolumeBindingKey { service: spec.name.clone(), slot, volume: claim.source.to_owned() };
             let node = self.homes.get(&key)?.node;
-            if is_dispensable(self, spec, slot, claim.source, node) {
+            if claim.is_system() && self.has_level(SINGLE_COPY_LEVEL)
+                || is_dispensable(self, spec, slot, claim.source, node)
+            {
                 return None;
             }
             let is_local = || {
@@ -159,9 +166,22 @@ impl State {
         if let Some(name) = key.name().filter(|_| self.records_volumes()) {
             for old in self.replaced_by(&key, &name, node) {
                 self.replace_volume(&name, old, node);
+                if !is_host_path(&name) && fails_over(self, &task.spec, old) {
+                    self.retire_anonymous(&name, old, task);
+                }
             }
         }
         self.homes.insert_mut(key, VolumeBinding { node, since: self.version });
+    }
+
+    /// Retires the anonymous volume that the slot of `successor` has left on a dead node, unless the node was removed.
+    fn retire_anonymous(&mut self, name: &str, node: NodeId, successor: &Task) {
+        let Some(owner) = self.volume(name, node).map(|copy| copy.owner.clone()) else { return };
+        if self.node(node).is_some() && !self.backups.is_retiring(name, node) {
+            let (name, keep_as) = (name.to_owned(), Reason::Replaced.name(name, successor.created_at));
+            let retirement = Retirement { name, node, owner, keep_as, expires: false, renamed_at: None };
+            Arc::make_mut(&mut self.backups).retirements.push(retirement);
+        }
     }
 
     /// Returns the unavailable nodes whose copy a slot replaces by running on `node`, so that the services that share it follow:

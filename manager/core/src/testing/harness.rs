@@ -348,6 +348,13 @@ impl TestHarness {
         id
     }
 
+    /// Creates a service without checking its volumes, as 0.4 did.
+    pub fn create_unchecked(&mut self, service: ServiceBuilder) -> ServiceId {
+        let id = Id::from_bits(self.ids.next_bits());
+        self.change(Change::PutService(Box::new(crate::updater::new_service(id, service.build(), self.now))));
+        id
+    }
+
     /// Draws ids for whatever of a stack is not there yet.
     pub fn stack_ids(&mut self, stack: &StackBuilder) -> NewIds {
         NewIds::draw(&stack.clone().build(), &mut self.ids)
@@ -382,7 +389,14 @@ impl TestHarness {
     ) -> Result<Option<u64>, String> {
         let ids = self.stack_ids(&stack);
         let (spec, contents) = self.resolve_secrets(stack, &ids);
-        let deployment = Deployment { spec, contents, logins: Default::default(), origin, options };
+        let deployment = Deployment {
+            spec,
+            contents,
+            logins: Default::default(),
+            origin,
+            options,
+            replaced: Default::default(),
+        };
         let started =
             releases::deploy(&self.state, deployment, &ids, self.now).map_err(|it| it.to_string())?;
         self.apply(&started.transaction);

@@ -5,12 +5,7 @@
 
 use super::{Sharing, pending_adoption, sharing::must_spread};
 use crate::{
-    queries::{
-        backups::{is_restorable, set_of},
-        followers::companions,
-        host_directories::root_of,
-        placement,
-    },
+    queries::{backups::is_restorable, followers::companions, placement},
     state::{
         State,
         derived::{
@@ -18,7 +13,7 @@ use crate::{
             nodes::is_available,
             volume_binding::{is_of_one_slot, shown},
         },
-        records::volumes::{Contents, Owner, Status, Storage, VolumeRecord, hostname},
+        records::volumes::{Contents, Owner, Status, VolumeRecord, hostname},
     },
 };
 use proto::model::{NodeId, ServiceSpec, SlotKey, stack::stack_of};
@@ -35,6 +30,8 @@ pub(crate) struct Location<'a> {
     pub preferred: Vec<Nodes>,
     /// The other services that must fit on the same node.
     pub group: Vec<&'a ServiceSpec>,
+    /// Whether the service's other replicas must follow the task.
+    pub holds_replicas: bool,
 }
 
 /// Why no node has a task's data.
@@ -49,6 +46,8 @@ pub(crate) enum Missing {
     Ambiguous { name: String, nodes: String },
     #[error("cannot return to its data ({} on node {nodes}): {} is on another node", describe(.name), describe(.other))]
     Apart { name: String, nodes: String, other: String },
+    #[error("cannot return to its data ({} on node {node}): that copy was given up, and another one is in use", describe(.name))]
+    Replaced { name: String, node: String },
 }
 
 fn recovery(name: &str, has_snapshot: &bool) -> String {
@@ -70,7 +69,8 @@ pub(crate) fn locate<'a>(
 ) -> Result<Location<'a>, Missing> {
     let mut location = locate_one(sharing, spec, slot)?;
     for follower in sharing.state.followers_of(spec) {
-        let Location { required, preferred, .. } = locate_one(sharing, &follower.spec, slot)?;
+        let Location { required, preferred, holds_replicas, .. } = locate_one(sharing, &follower.spec, slot)?;
+        location.holds_replicas |= holds_replicas;
         if let Some((name, nodes)) = required {
             location.require(sharing.state, &name, nodes)?;
         }
@@ -81,20 +81,16 @@ pub(crate) fn locate<'a>(
 
 fn locate_one<'a>(sharing: &Sharing<'a>, spec: &ServiceSpec, slot: SlotKey) -> Result<Location<'a>, Missing> {
     let (state, mut location) = (sharing.state, Location::default());
-    let mut moves = false;
     for (source, home) in state.homes_of(spec, slot) {
         let name = mounted_name(source, &spec.name, slot).unwrap_or_else(|| shown(source, &spec.name, slot));
         let search = Search { sharing, spec, name: &name };
-        let nodes = search.reachable(&[home].into())?;
-        moves |= !nodes.contains(&home);
-        location.require(state, &name, nodes)?;
-    }
-    for claim in claims(spec)
-        .filter(|claim| moves && !claim.binds && !claim.is_device && !spec.has_copy_of(claim.source))
-    {
-        let Some(name) = mounted_name(claim.source, &spec.name, slot) else { continue };
-        let search = Search { sharing, spec, name: &name };
-        location.require(state, &name, search.sources(|copy| copy.contents != Contents::Empty))?;
+        if is_abandoned(state, &name, home)
+            && !sharing.is_per_node(spec, &name)
+            && !search.in_use().is_empty()
+        {
+            return Err(Missing::Replaced { node: hostnames(state, &name, &[home].into()), name });
+        }
+        location.require(state, &name, search.reachable(&[home].into())?)?;
     }
     if location.required.is_none()
         && let Some((source, node)) = pending_adoption(state, spec, slot)
@@ -116,6 +112,7 @@ fn locate_one<'a>(sharing: &Sharing<'a>, spec: &ServiceSpec, slot: SlotKey) -> R
         let search = Search { sharing, spec, name: &name };
         location.require(state, &name, search.required(claim)?)?;
         location.preferred.extend(search.preferred(claim));
+        location.holds_replicas |= replicas(spec) > Some(1) && sharing.has_one_copy(spec, claim, &name);
         abandoned
             .extend(state.volumes_named(&name).filter(|it| it.status == Status::Abandoned).map(|it| it.node));
     }
@@ -138,6 +135,11 @@ fn locate_one<'a>(sharing: &Sharing<'a>, spec: &ServiceSpec, slot: SlotKey) -> R
 }
 
 impl Location<'_> {
+    /// Returns whether the choice among the allowed nodes is left to the scheduler, and affects no other task.
+    pub fn is_free(&self) -> bool {
+        self.preferred.is_empty() && self.group.is_empty() && !self.holds_replicas
+    }
+
     /// Restricts the task to the nodes that have a name. An empty set is no restriction.
     fn require(&mut self, state: &State, name: &str, nodes: Nodes) -> Result<(), Missing> {
         match &mut self.required {
@@ -173,6 +175,7 @@ impl Search<'_, '_> {
         // A node creates such a volume at its first use, so the records do not show which nodes have the directory.
         if claim.is_device
             && (!claim.binds && partners.is_empty()
+                || sharing.is_external(name)
                 || !self.copies(|copy| copy.contents == Contents::External).is_empty())
         {
             return Ok(Nodes::new());
@@ -183,13 +186,21 @@ impl Search<'_, '_> {
                 return Ok(mounted);
             }
         }
-        if must_spread(spec) && !is_own {
+        let is_per_node = !is_own && sharing.is_per_node(spec, name);
+        if is_per_node && must_spread(spec) {
             return Ok(Nodes::new());
         }
         if !claim.binds && partners.is_empty() {
             return Ok(self.sources(|copy| copy.contents != Contents::Empty));
         }
-        if replicas(spec) > Some(1) && !is_own && partners.is_empty() {
+        // Only a service that may have put a socket there attracts the task.
+        if claim.is_system() {
+            let nodes = partners.iter().flat_map(|partner| sharing.nodes_of(partner, name));
+            return Ok(nodes
+                .filter(|&node| is_available(sharing.state, node) && is_eligible(sharing.state, spec, node))
+                .collect());
+        }
+        if is_per_node && replicas(spec) > Some(1) && partners.is_empty() {
             return Ok(self.sources(|copy| {
                 copy.contents == Contents::External || copy.is_provided && copy.contents == Contents::Data
             }));
@@ -227,9 +238,12 @@ impl Search<'_, '_> {
         nodes.extend(
             sharing.partners(spec, name).into_iter().flat_map(|partner| sharing.nodes_of(partner, name)),
         );
-        let is_abandoned =
-            |node| sharing.state.volume(name, node).is_some_and(|it| it.status == Status::Abandoned);
-        nodes.retain(|&node| is_eligible(sharing.state, spec, node) && !is_abandoned(node));
+        // A task whose constraints exclude the only copy waits.
+        let has_choice = sharing.is_per_node(spec, name);
+        nodes.retain(|&node| {
+            (!has_choice || is_eligible(sharing.state, spec, node))
+                && !is_abandoned(sharing.state, name, node)
+        });
         nodes
     }
 
@@ -254,24 +268,10 @@ impl Search<'_, '_> {
         tiers.into_iter().find(|nodes| !nodes.is_empty()).unwrap_or_default()
     }
 
-    /// Returns the nodes of some copies, or if all are unavailable, those of the copies that may replace them.
+    /// Returns the nodes of some copies, or if all are lost, those of the imports that replace them.
     fn reachable(&self, nodes: &Nodes) -> Result<Nodes, Missing> {
         let (spec, name, state) = (self.spec, self.name, self.sharing.state);
         let Some(&first) = nodes.first() else { return Ok(Nodes::new()) };
-        let is_usable = |&id: &NodeId| {
-            is_available(state, id)
-                && state.node(id).is_some_and(|node| placement::may_keep(node, &spec.task))
-        };
-        if !nodes.iter().any(is_usable) {
-            let others = stand_ins(state, spec, name, first);
-            let joined = &others & &self.in_use();
-            if !joined.is_empty() && !self.sharing.partners(spec, name).is_empty() {
-                return Ok(joined);
-            }
-            if !others.is_empty() {
-                return Ok(others);
-            }
-        }
         let members: Nodes = nodes.iter().copied().filter(|&node| state.node(node).is_some()).collect();
         if !members.is_empty() {
             return Ok(members);
@@ -279,7 +279,8 @@ impl Search<'_, '_> {
         let mut imported = self.copies(|copy| copy.status == Status::Imported && !copy.is_lost(state));
         // Replicas that had a copy per node each need an import of their own.
         let taken = self.sharing.nodes_of(spec, name);
-        let is_per_node = replicas(spec) > Some(1) && self.sharing.partners(spec, name).is_empty();
+        let is_per_node =
+            self.sharing.is_per_node(spec, name) && self.sharing.partners(spec, name).is_empty();
         imported.retain(|node| !is_per_node || !taken.contains(node));
         match imported.len() {
             0 => Err(Missing::Lost {
@@ -314,20 +315,8 @@ impl Search<'_, '_> {
     }
 }
 
-/// Returns the nodes to which a task may fail over from a host path on `home`: those where the user provided it, with contents.
-pub(crate) fn stand_ins(state: &State, spec: &ServiceSpec, name: &str, home: NodeId) -> Nodes {
-    // A user who moves or backs up a path does not regard other nodes' files as its data.
-    let is_data = |root: &VolumeRecord| root.storage == Storage::Moved || set_of(state, root).is_some();
-    if root_of(state, name, home).is_some_and(is_data) {
-        return Nodes::new();
-    }
-    let provided = state
-        .volumes_named(name)
-        .filter(|it| it.is_observed && is_host_path(name))
-        .filter(|it| it.contents == Contents::External || it.is_provided && it.contents == Contents::Data);
-    let is_usable =
-        |&node: &NodeId| node != home && is_available(state, node) && is_eligible(state, spec, node);
-    provided.map(|copy| copy.node).filter(is_usable).collect()
+pub(super) fn is_abandoned(state: &State, name: &str, node: NodeId) -> bool {
+    state.volume(name, node).is_some_and(|copy| copy.status == Status::Abandoned)
 }
 
 /// Returns whether a service's constraints allow a node. Those of a removed node cannot be evaluated, so its data counts.

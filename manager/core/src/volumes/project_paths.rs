@@ -3,16 +3,57 @@
 
 use crate::state::{
     Change, State,
+    derived::claims::{is_host_path, named_sources},
     records::volumes::{Contents, ProjectPath, ProjectPaths},
 };
-use proto::model::{Mount, MountKind, Name, project_files::volume_name, stack::stack_of};
+use proto::model::{
+    Mount, MountKind, Name, ServiceSpec,
+    project_files::volume_name,
+    stack::stack_of,
+    writers::{exclusive_sources, is_system_path, overlap},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
-/// A request to record a location that the stack does not use.
+/// Why the location of a project path cannot be recorded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "cannot record project path {0}: its location must be its own volume, or a writable bind mount of the stack"
-)]
-pub struct ForeignLocation(String);
+pub enum LocationError {
+    /// The stack does not use it.
+    #[error(
+        "cannot record project path {0}: its location must be its own volume, or a writable bind mount of the stack"
+    )]
+    Unused(String),
+    /// It has the data of another stack.
+    #[error(
+        "project path {path} has the data of stack {stack}: deploy from another directory, use a named volume or, if both may \
+         write, give the service the label shoal.shared=true"
+    )]
+    Taken {
+        /// The relative path.
+        path: String,
+        /// The other stack.
+        stack: Name,
+    },
+}
+
+/// Returns the host paths that are the project paths of the other existing stacks.
+pub fn of_other_stacks<'a>(state: &'a State, own: &Name) -> BTreeMap<String, &'a Name> {
+    let others = state.stacks().map(|stack| &stack.spec.name).filter(|name| *name != own);
+    let paths = others.flat_map(|name| current(state, name).into_values().map(move |it| (it.source, name)));
+    paths.filter(|(source, _)| is_host_path(source)).collect()
+}
+
+/// Returns the host paths that services outside a stack write to, other than system paths.
+pub fn written_by_others<'a>(state: &'a State, own: &Name) -> BTreeSet<&'a str> {
+    let others = state.services().filter(|it| stack_of(&it.spec.labels) != Some(own.as_str()));
+    let written = others.flat_map(|it| named_sources(&it.spec)).filter(|(_, mount)| !mount.read_only);
+    written
+        .map(|(source, _)| source)
+        .filter(|it| is_host_path(it) && !is_system_path(Path::new(it)))
+        .collect()
+}
 
 /// Returns the recorded locations that the stack mounts, or that hold data.
 pub fn current(state: &State, stack: &Name) -> ProjectPaths {
@@ -25,14 +66,24 @@ pub fn current(state: &State, stack: &Name) -> ProjectPaths {
 }
 
 /// Returns the change that adds `new` to the current locations, if one is needed. `state` includes the deployment.
-pub fn record(state: &State, stack: &Name, new: ProjectPaths) -> Result<Option<Change>, ForeignLocation> {
+pub fn record(state: &State, stack: &Name, new: ProjectPaths) -> Result<Option<Change>, LocationError> {
     let mut paths = current(state, stack);
     for (path, location) in new {
         // An admin's next deployment mounts whatever is recorded, so an operator must not be free to choose it.
         let source = &location.source;
         let is_bound = source.starts_with('/') && mounts(state, stack, source).any(|mount| !mount.read_only);
         if !is_bound && *source != volume_name(stack.as_str(), &path) {
-            return Err(ForeignLocation(path));
+            return Err(LocationError::Unused(path));
+        }
+        let is_new = is_bound && paths.get(&path) != Some(&location);
+        let is_exclusive = || services(state, stack).any(|spec| exclusive_sources(spec).contains(source));
+        if is_new
+            && let Some((_, other)) = of_other_stacks(state, stack)
+                .into_iter()
+                .find(|(it, _)| overlap(Path::new(it), Path::new(source)))
+            && is_exclusive()
+        {
+            return Err(LocationError::Taken { path, stack: other.clone() });
         }
         paths.insert(path, location);
     }
@@ -40,11 +91,14 @@ pub fn record(state: &State, stack: &Name, new: ProjectPaths) -> Result<Option<C
     Ok((!is_same).then(|| Change::SetProjectPaths { stack: stack.clone(), paths }))
 }
 
+fn services<'a>(state: &'a State, stack: &'a Name) -> impl Iterator<Item = &'a ServiceSpec> {
+    let specs = state.services().filter(|it| !it.removing).map(|it| &*it.spec);
+    specs.filter(move |spec| stack_of(&spec.labels) == Some(stack.as_str()))
+}
+
 /// Returns a stack's mounts of a volume or host path.
 fn mounts<'a>(state: &'a State, stack: &'a Name, wanted: &'a str) -> impl Iterator<Item = &'a Mount> {
-    let services =
-        state.services().filter(move |it| !it.removing && stack_of(&it.spec.labels) == Some(stack.as_str()));
-    services.flat_map(|it| &it.spec.task.container.mounts).filter(move |mount| {
+    services(state, stack).flat_map(|spec| &spec.task.container.mounts).filter(move |mount| {
         matches!(&mount.kind, MountKind::Bind { source, .. } | MountKind::Volume { name: Some(source), .. } if source == wanted)
     })
 }
@@ -70,7 +124,10 @@ mod tests {
         spec.labels.insert(STACK_LABEL.into(), "shop".into());
         harness.change(Change::PutService(Box::new(new_service(id, spec, harness.now))));
         for foreign in ["/etc", "bank_data"] {
-            assert_eq!(record(&harness.state, &stack, at(foreign)), Err(ForeignLocation("./data".into())));
+            assert_eq!(
+                record(&harness.state, &stack, at(foreign)),
+                Err(LocationError::Unused("./data".into()))
+            );
         }
         harness.change(record(&harness.state, &stack, at("/shop/data")).unwrap().unwrap());
         assert_eq!(current(&harness.state, &stack), at("/shop/data"));

@@ -5,7 +5,7 @@ use crate::{
     queries::{backups::set_of, host_directories::with_nested},
     state::{
         Change, Expect, ObjectId, State, Transaction,
-        derived::{nodes::hostname, volume_usage::owner_of_new_copy},
+        derived::{nodes::hostname, tasks::holds_node, volume_usage::owner_of_new_copy},
         invariants::replication::generation,
         records::{
             backups::{BackupChange, BackupSet},
@@ -14,7 +14,7 @@ use crate::{
         },
     },
 };
-use proto::model::{NodeId, host_path::is_host_path};
+use proto::model::{NodeId, NodeState, host_path::is_host_path};
 use replication_core::{
     group::{Disposal, Group},
     pair::Pair,
@@ -71,6 +71,41 @@ pub(crate) fn relocate(
     changes
 }
 
+/// Returns the transaction that hands the volumes of a machine's former IDs to the node as which it has joined again.
+///
+/// A former node that may still run tasks keeps its volumes, because this one could be a clone of its disk.
+pub fn rejoin(state: &State, node: NodeId, former: &[NodeId]) -> Transaction {
+    let has_left = |old: NodeId| {
+        state.node(old).is_none_or(|it| it.status.state == NodeState::Down)
+            && !state.tasks_on(old).any(|task| holds_node(task))
+    };
+    let is_awaited = |old: &&VolumeRecord| {
+        former.contains(&old.node)
+            && old.status != Status::Abandoned
+            && has_left(old.node)
+            && state.bound_to(&old.name, old.node).next().is_some()
+            && state.backups().replication.group_of(&old.name, old.node).is_none()
+    };
+    let mut changes = Vec::new();
+    for old in state.volumes().filter(is_awaited) {
+        let Some(found) = state.volume(&old.name, node).filter(|it| it.is_observed) else { continue };
+        changes.extend(move_set(state, old, node));
+        let (hostname, contents, imported_at) = (found.hostname.clone(), found.contents, found.imported_at);
+        let new = VolumeRecord { node, hostname, contents, imported_at, version: u64::MAX, ..old.clone() };
+        let replace = VolumeChange::Replace { name: old.name.clone(), from: old.node, to: node };
+        let remove = VolumeChange::Remove { name: old.name.clone(), node: old.node, as_of: u64::MAX };
+        changes.push(Change::ChangeVolumes(vec![VolumeChange::Put(new), replace, remove]));
+    }
+    let object = ObjectId::Node(node);
+    Transaction { expect: vec![Expect { object, version: state.version_of(object) }], changes }
+}
+
+/// Returns the change that moves a copy's backup set. It must precede abandoning the copy, which would record a loss of data.
+fn move_set(state: &State, old: &VolumeRecord, node: NodeId) -> Option<Change> {
+    let set = BackupSet { node, hostname: hostname(state, node), ..set_of(state, old)?.clone() };
+    Some(Change::ChangeBackups(vec![BackupChange::PutSet(Box::new(set))]))
+}
+
 /// Returns the change that records a copy as stored on a replicated device.
 pub(crate) fn record_on_device(state: &State, name: &str, node: NodeId) -> Option<Change> {
     let known = state.volume(name, node);
@@ -87,12 +122,7 @@ pub(crate) fn record_on_device(state: &State, name: &str, node: NodeId) -> Optio
 pub(crate) fn follow_primary(state: &State, group: &Group, old: &VolumeRecord) -> Vec<Change> {
     let node = group.pair.primary.node;
     let Some(new) = used_record(state, &old.name, node, &old.owner) else { return Vec::new() };
-    let mut changes = Vec::new();
-    // The set moves first, because abandoning its copy would record a loss of data.
-    if let Some(set) = set_of(state, old) {
-        let set = BackupSet { node, hostname: hostname(state, node), ..set.clone() };
-        changes.push(Change::ChangeBackups(vec![BackupChange::PutSet(Box::new(set))]));
-    }
+    let mut changes = Vec::from_iter(move_set(state, old, node));
     let unlinked =
         VolumeRecord { storage: Storage::Named, is_observed: false, version: u64::MAX, ..old.clone() };
     let mut records = vec![VolumeChange::Put(unlinked)];

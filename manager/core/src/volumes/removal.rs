@@ -12,7 +12,7 @@ use crate::{
         records::volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord},
     },
 };
-use proto::model::{Name, NodeId, ServiceSpec, StackSpec, stack::stack_of};
+use proto::model::{Name, NodeId, ServiceSpec, StackSpec, retired::is_retired, stack::stack_of};
 use std::collections::BTreeSet;
 
 /// Why a copy must stay.
@@ -95,6 +95,7 @@ pub fn is_defined_by_stack(state: &State, copy: &VolumeRecord) -> bool {
         || copy.storage == Storage::Named
             && copy.name.strip_prefix(stack.as_str()).is_some_and(|rest| rest.starts_with('_')))
         && copy.contents != Contents::External
+        && !is_retired(&copy.name)
         && !state.volumes_named(&copy.name).any(|copy| copy.is_declared_external)
         && specs_naming(state, &copy.name).all(|spec| stack_of(&spec.labels) == Some(stack.as_str()))
 }

@@ -1,12 +1,15 @@
 //! Which services share a volume or host path, and where their tasks are.
 
-use super::Nodes;
+use super::{Nodes, location::is_abandoned};
 use crate::{
     queries::{failover::is_lost_replica, followers::companions},
     state::{
         State,
         derived::{
-            claims::{claims, first_slot, host_paths, is_host_path, mounted_name, replicas},
+            claims::{
+                Claim, bound_directories, claims, first_slot, host_paths, is_host_path, mounted_name,
+                replicas,
+            },
             tasks::{holds_node, is_live},
             volume_binding::is_of_one_slot,
         },
@@ -16,8 +19,12 @@ use crate::{
 };
 use proto::model::{
     AffinityTo, Name, NodeId, ServiceSpec, SlotKey, TasksOf, host_path::contains, stack::stack_of,
+    writers::is_system_path,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
 /// An index of the services' claims, for one scheduling round.
 pub(crate) struct Sharing<'a> {
@@ -28,6 +35,8 @@ pub(crate) struct Sharing<'a> {
     occupied: BTreeMap<String, BTreeMap<&'a Name, Nodes>>,
     /// The host paths that each stack claims.
     stack_paths: BTreeMap<&'a str, BTreeSet<String>>,
+    /// The host directories that volumes bind.
+    directories: BTreeMap<&'a str, String>,
 }
 
 impl<'a> Sharing<'a> {
@@ -37,6 +46,7 @@ impl<'a> Sharing<'a> {
             claimants: BTreeMap::new(),
             occupied: BTreeMap::new(),
             stack_paths: BTreeMap::new(),
+            directories: BTreeMap::new(),
         };
         let services = || state.services().filter(|it| !it.removing && claims(&it.spec).next().is_some());
         for service in services() {
@@ -46,7 +56,16 @@ impl<'a> Sharing<'a> {
         }
         for service in services() {
             let spec = &*service.spec;
-            for claim in claims(spec).filter(|claim| !is_of_one_slot(claim.source)) {
+            sharing.directories.extend(bound_directories(spec));
+            // Other services mount the anonymous volumes of the first slot by their names.
+            let is_inherited = |source| {
+                let mut mounts = spec.task.container.mounts.iter();
+                replicas(spec) <= Some(1)
+                    && mounts.any(|it| it.is_inherited() && it.kept_anonymous() == Some(source))
+            };
+            for claim in
+                claims(spec).filter(|claim| !is_of_one_slot(claim.source) || is_inherited(claim.source))
+            {
                 for name in sharing.names(claim.source, spec, first_slot(spec)) {
                     sharing.claimants.entry(name).or_default().push((spec, claim.binds));
                 }
@@ -105,11 +124,34 @@ impl<'a> Sharing<'a> {
         others
     }
 
-    /// Returns the sharers whose tasks can all run on one node with those of `spec`.
+    /// Returns the sharers whose tasks run on one node with those of `spec`.
     pub(super) fn partners(&self, spec: &ServiceSpec, name: &str) -> Vec<&'a ServiceSpec> {
-        let mut sharers = self.sharers(spec, name);
-        sharers.retain(|other| !must_spread(spec) && !must_spread(other) && !exclude_each_other(spec, other));
+        let (mut sharers, is_per_node) = (self.sharers(spec, name), self.is_per_node(spec, name));
+        let fits = |other| !must_spread(spec) && !must_spread(other) && !exclude_each_other(spec, other);
+        sharers.retain(|&other| replicas(other).is_some() && (!is_per_node || fits(other)));
         sharers
+    }
+
+    /// Returns whether each node has its own files under a name: for a global service, for a system path, and if several copies are in
+    /// use, which no request can cause since 0.5.
+    pub(super) fn is_per_node(&self, spec: &ServiceSpec, name: &str) -> bool {
+        replicas(spec).is_none() || is_system_path(Path::new(name)) || self.nodes_in_use(spec, name).len() > 1
+    }
+
+    /// Returns the nodes on which a service and its sharers use a name, other than as global services.
+    pub(super) fn nodes_in_use(&self, spec: &ServiceSpec, name: &str) -> Nodes {
+        let sharers = self.sharers(spec, name);
+        let users = sharers.iter().copied().chain([spec]).filter(|it| replicas(it).is_some());
+        let nodes = users.flat_map(|user| self.nodes_of(user, name));
+        nodes.filter(|&node| !is_abandoned(self.state, name, node)).collect()
+    }
+
+    /// Returns whether all of a service's slots need the same copy of a claim.
+    pub(super) fn has_one_copy(&self, spec: &ServiceSpec, claim: Claim<'_>, name: &str) -> bool {
+        (claim.binds || !self.sharers(spec, name).is_empty())
+            && !is_of_one_slot(claim.source)
+            && !self.is_external(name)
+            && !self.is_per_node(spec, name)
     }
 
     /// Returns the partners of a service, its owner and its followers, transitively.
@@ -134,7 +176,10 @@ impl<'a> Sharing<'a> {
     /// are taken for strays in a bare mount point.
     pub(super) fn is_external(&self, name: &str) -> bool {
         let copies = || self.state.volumes_named(name);
-        copies().any(|copy| copy.contents == Contents::External && copy.is_observed)
+        // A volume that binds a directory has no records before its first use.
+        let directories =
+            self.directories.get(name).into_iter().flat_map(|path| self.state.volumes_named(path));
+        copies().chain(directories).any(|copy| copy.contents == Contents::External && copy.is_observed)
             && !copies().any(|copy| {
                 copy.contents == Contents::Data && matches!(copy.status, Status::Used | Status::Imported)
             })
@@ -151,7 +196,7 @@ pub(super) fn must_spread(spec: &ServiceSpec) -> bool {
 }
 
 /// Returns whether a host port or a required anti-affinity keeps the tasks of two services apart.
-fn exclude_each_other(one: &ServiceSpec, other: &ServiceSpec) -> bool {
+pub(super) fn exclude_each_other(one: &ServiceSpec, other: &ServiceSpec) -> bool {
     host_ports(one).any(|port| host_ports(other).any(|taken| taken == port))
         || avoids(one, other)
         || avoids(other, one)

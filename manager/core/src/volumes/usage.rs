@@ -1,8 +1,8 @@
 //! The services that use a copy, and the requests that adopt or forget one.
 
 use super::{
+    Sharing,
     rebinding::{follow_primary, has_failed_over, record_on_device, revise_group},
-    stand_ins,
 };
 use crate::{
     queries::{
@@ -21,12 +21,12 @@ use crate::{
         records::volumes::{Contents, Owner, Status, VolumeChange, VolumeRecord, hostname},
     },
 };
-use proto::model::{Name, NodeId, NodeState};
+use proto::model::{Name, NodeId, NodeState, retired::is_retired, writers::is_system_path};
 use replication_core::{
     group::{Disposal, Group, Stage},
     pair::{Pair, Phase},
 };
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
 /// Why a copy cannot be adopted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -93,16 +93,39 @@ pub fn waiting_without(state: &State, node: NodeId) -> Vec<(&VolumeRecord, BTree
         if state.backups().replication.group_of(&copy.name, node).is_some_and(|it| can_fail_over(state, it)) {
             continue;
         }
-        let waiting =
-            state.bound_specs(copy).filter(|spec| stand_ins(state, spec, &copy.name, node).is_empty());
-        let waiting: BTreeSet<Name> = waiting.map(|spec| spec.name.clone()).collect();
-        let is_data =
-            copy.contents == Contents::Data && (!is_host_path(&copy.name) || copy.status == Status::Used);
+        let waiting: BTreeSet<Name> = state.bound_specs(copy).map(|spec| spec.name.clone()).collect();
+        let is_data = copy.contents == Contents::Data
+            && (!is_host_path(&copy.name)
+                || copy.status == Status::Used && !is_system_path(Path::new(&copy.name)))
+            && !is_retired(&copy.name);
         if is_data || !waiting.is_empty() {
             data.push((copy, waiting));
         }
     }
     data
+}
+
+/// Returns the volumes and host paths that the cluster would give up with a node: those that services wait for, imports, and the
+/// volumes that a service has last run with.
+pub fn only_copies(state: &State, node: NodeId) -> Vec<&str> {
+    let is_kept = |copy: &VolumeRecord| {
+        copy.status == Status::Imported
+            || !is_host_path(&copy.name) && state.bound_to(&copy.name, node).next().is_some()
+    };
+    let data = waiting_without(state, node).into_iter();
+    data.filter(|(copy, waiting)| !waiting.is_empty() || is_kept(copy))
+        .map(|(copy, _)| copy.name.as_str())
+        .collect()
+}
+
+/// Returns the copies of the volumes whose services use several.
+pub fn per_node_copies(state: &State) -> BTreeSet<(&str, NodeId)> {
+    let sharing = Sharing::of(state);
+    let is_per_node = |copy: &&VolumeRecord| {
+        state.volumes_named(&copy.name).nth(1).is_some()
+            && state.bound_specs(copy).any(|spec| sharing.is_per_node(spec, &copy.name))
+    };
+    state.volumes().filter(is_per_node).map(|copy| (copy.name.as_str(), copy.node)).collect()
 }
 
 /// Makes a node's copy replace the others on which no task is running. With `stack`, it sets the owner of all copies; if tasks

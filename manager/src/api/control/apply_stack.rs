@@ -4,7 +4,7 @@ use super::{
     ControlService, container_writers,
     image_access::requested_image,
     stack_payloads,
-    stacks::{answer, came_first, checked, new_networks, of_refusals, wire_change},
+    stacks::{answer, came_first, check_volumes, checked, new_networks, of_refusals, wire_change},
 };
 use crate::{
     caller::{CallerKind, caller_of},
@@ -33,7 +33,9 @@ use manager_core::{
 };
 use proto::{
     convert::stack_contents,
-    model::{BackupPolicy, Name, NetworkId, RegistryLogin, StackService, StackSpec},
+    model::{
+        BackupPolicy, Name, NetworkId, RegistryLogin, StackService, StackSpec, writers::COMPOSE_PROJECT_LABEL,
+    },
     wire::{
         self, ApplyStackRequest, ApplyStackResponse,
         stack_change::{Action as WireAction, Kind},
@@ -78,6 +80,7 @@ struct Plan {
 struct NodeChecks {
     backup_tools: Option<Option<String>>,
     container_writers: Option<Vec<String>>,
+    has_checked_new_volumes: bool,
 }
 
 impl ControlService {
@@ -85,7 +88,10 @@ impl ControlService {
         &self,
         request: Request<ApplyStackRequest>,
     ) -> Result<ApplyStackResponse, Status> {
-        let request = self.validate_request(request)?;
+        let mut request = self.validate_request(request)?;
+        if request.rest.dry_run && !request.rest.replaced_containers.is_empty() {
+            omit_project_networks(&self.state().await?, &mut request);
+        }
         let unprobed = self.refresh_storage(&request).await?;
         let mut checks = NodeChecks::default();
         // The plan is made again whenever the state may have changed.
@@ -93,6 +99,7 @@ impl ControlService {
             let mut plan = self.plan_release(self.state().await?, &request)?;
             self.add_records(&mut plan, &request)?;
             self.authorize_release(&plan)?;
+            check_volumes(&plan.before, &plan.started.whole, &request.rest.external_volumes)?;
             if self.check_on_nodes(&plan, &request, &mut checks).await? {
                 continue;
             }
@@ -188,7 +195,8 @@ impl ControlService {
             (spec.name.clone(), spec.services.iter().map(|one| one.spec.name.clone()).collect());
         let images = spec.services.iter().map(|one| requested_image(&one.spec, &request.logins)).collect();
         let (logins, origin) = (request.logins.clone(), request.origin.clone());
-        let deployment = Deployment { spec, contents, logins, origin, options: request.options };
+        let replaced = rest.replaced_services.iter().filter_map(|name| name.parse().ok()).collect();
+        let deployment = Deployment { spec, contents, logins, origin, options: request.options, replaced };
         let started = deploy(&state, deployment, &ids, self.clock.now()).map_err(of_refusals)?;
         let mut volumes = declared;
         volumes.changes.extend(backup_policies.changes.iter().cloned().chain(replicated.changes));
@@ -255,6 +263,11 @@ impl ControlService {
             checks.container_writers =
                 Some(self.check_container_writers(&plan.before, &plan.stack, queries, ignored).await?);
         }
+        if !mem::replace(&mut checks.has_checked_new_volumes, true) {
+            let specs = plan.services.iter().filter_map(|name| after.service_named(name)).map(|it| &*it.spec);
+            self.check_new_volumes(&plan.before, &Vec::from_iter(specs), &request.rest.external_volumes)
+                .await?;
+        }
         Ok(needs_tools || needs_writers)
     }
 
@@ -318,6 +331,16 @@ impl ControlService {
         }
         Ok(changes)
     }
+}
+
+/// Lets the dry run of a takeover use the cluster networks of the Compose project, which its client removes before it deploys.
+fn omit_project_networks(state: &State, request: &mut StackRequest) {
+    let wire::StackSpec { name: stack, networks, .. } = &mut request.spec;
+    let is_of_project = |name: &Name| {
+        state.network_named(name).is_some_and(|it| it.spec.labels.get(COMPOSE_PROJECT_LABEL) == Some(stack))
+    };
+    networks.retain(|network| !network.name.parse().is_ok_and(|name| is_of_project(&name)));
+    request.networks.retain(|name, _| !is_of_project(name));
 }
 
 impl NodeChecks {

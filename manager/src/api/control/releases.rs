@@ -65,6 +65,7 @@ impl ControlService {
                 RollbackError::NotFound(..) => Status::not_found(error.to_string()),
                 _ => Status::failed_precondition(error.to_string()),
             })?;
+            stacks::check_volumes(&state, &started.whole, &[])?;
             let source = sources::rolled_back(&state, &stack.spec.name, &started, Clock::wall());
             let Started { whole, mut transaction, release } = started;
             transaction.changes.extend(source);

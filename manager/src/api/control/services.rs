@@ -14,7 +14,9 @@ use manager_core::{
         data, job, registry_login,
         service::{self, Control},
     },
-    state::{ObjectId, Refusal, State, Transaction, changed_fields, invariants::ports},
+    state::{
+        ObjectId, Refusal, State, Transaction, changed_fields, derived::claims::has_data, invariants::ports,
+    },
     updater::GoBack,
 };
 use proto::{
@@ -38,8 +40,8 @@ impl ControlService {
         &self,
         request: Request<CreateServiceRequest>,
     ) -> Result<wire::Service, Status> {
-        let CreateServiceRequest { spec: wanted, registry_login } = request.into_inner();
-        let id = new_id();
+        let CreateServiceRequest { spec: mut wanted, registry_login } = request.into_inner();
+        let (id, mut is_admitted) = (new_id(), false);
         let mut unprobed: Option<Vec<String>> = None;
         loop {
             let state = self.state().await?;
@@ -54,12 +56,20 @@ impl ControlService {
             set_scope(&state, &mut spec, self.person());
             let login = login_of(&spec, registry_login.as_ref());
             let image = requested_image(&spec, &login);
-            let created = service::create(&state, id, spec, self.clock.now());
+            let created = service::create(&state, id, spec.clone(), self.clock.now());
             let mut transaction = created.map_err(of_service)?;
             registry_login::give(&state, &mut transaction, &login);
             self.check_route_secrets(&state, &transaction)?;
+            if !std::mem::replace(&mut is_admitted, true) {
+                self.admit_images(vec![image]).await?;
+                self.check_new_volumes(&state, &[&spec], &[]).await?;
+                let requested = wanted.take().unwrap_or_default();
+                let login = registry_login.clone().map(RegistryLogin::from);
+                if *wanted.insert(self.with_kept_volumes(&requested, None, login, true).await) != requested {
+                    continue;
+                }
+            }
             drop(state);
-            self.admit_images(vec![image]).await?;
             match self.store.propose(transaction).await {
                 Ok(_) => break,
                 // Something came first at the same moment: looked at again, it is named.
@@ -96,13 +106,16 @@ impl ControlService {
         &self,
         request: Request<UpdateServiceRequest>,
     ) -> Result<wire::Service, Status> {
-        let UpdateServiceRequest { service: name, version, spec, registry_login } = request.into_inner();
+        let UpdateServiceRequest { service: name, version, mut spec, registry_login } = request.into_inner();
         let unprobed = self.refresh_for_update(&name, spec.as_ref()).await?;
         let image =
             spec.as_ref().and_then(|spec| Some(spec.task.as_ref()?.container.as_ref()?.image.clone()));
         let login = registry_login.clone().map(RegistryLogin::from);
-        let image = image.map(|image| RequestedImage { service: name.clone(), image, login });
+        let image = image.map(|image| RequestedImage { service: name.clone(), image, login: login.clone() });
         self.admit_images(image.into_iter().collect()).await?;
+        if let Some(spec) = &mut spec {
+            self.complete_update(&name, spec, login).await?;
+        }
         let id = self
             .change_service(&name, |state, found| {
                 let mut spec = checked(state, spec.clone(), Some(&*found.spec))?;
@@ -119,6 +132,27 @@ impl ControlService {
         // Programs may do so thousands of times a second, and the record of who did what has it.
         debug!(service = %id, "service updated");
         Ok(wire::Service { warnings: self.placement_warnings(id, unprobed), ..self.answer(id)? })
+    }
+
+    /// Adds the anonymous volumes to an update, and checks its new named ones. The update itself reports an invalid request.
+    async fn complete_update(
+        &self,
+        name: &str,
+        spec: &mut wire::ServiceSpec,
+        login: Option<RegistryLogin>,
+    ) -> Result<(), Status> {
+        let state = self.recent_state().await?;
+        let Ok(present) = find::service(&state, name).map(|service| &*service.spec) else { return Ok(()) };
+        if has_data(present) {
+            *spec = self.with_kept_volumes(spec, Some(present), None, false).await;
+        }
+        let Ok(mut new) = checked(&state, Some(spec.clone()), Some(present)) else { return Ok(()) };
+        note_volumes(&mut new, Some(present), self.person());
+        if new.needs_new_tasks(present) {
+            self.check_new_volumes(&state, &[&new], &[]).await?;
+            *spec = self.with_kept_volumes(spec, Some(present), login, true).await;
+        }
+        Ok(())
     }
 
     pub(super) async fn rollback_service(

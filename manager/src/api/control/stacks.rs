@@ -221,6 +221,20 @@ fn view(state: &State, stack: &Stack) -> wire::Stack {
     }
 }
 
+/// Rejects a release that would split a volume or give it a second owner. Call it after the authorization, because the error names
+/// other services.
+pub(super) fn check_volumes(before: &State, whole: &Applied, external: &[String]) -> Result<(), Status> {
+    let mut problems = Problems::default();
+    if let Some(stack) = whole.state.stack(whole.stack) {
+        for (service, conflict) in
+            manager_core::volumes::check_stack(before, &whole.state, &stack.spec, external)
+        {
+            problems.add(&wire::ErrorObject::new("service", &service), conflict);
+        }
+    }
+    problems.finish(()).map_err(of_refusals)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,7 +6,7 @@ use manager_core::{
     authz::{note_volumes, scope_warning},
     queries::find,
     requests::tool_warnings::tool_warnings,
-    state::derived::claims::{has_data, host_paths},
+    state::derived::claims::{bound_directories, has_data, host_paths},
     volumes::{unprobed_warnings, unwritten_nodes, warnings},
 };
 use proto::{
@@ -26,6 +26,7 @@ impl ControlService {
             return Ok(None);
         }
         let mut paths: BTreeSet<String> = specs.iter().copied().flat_map(host_paths).collect();
+        paths.extend(specs.iter().flat_map(|spec| bound_directories(spec)).map(|(_, path)| path));
         // For the warning about empty ones.
         paths.extend(specs.iter().flat_map(|spec| docker_data::paths(&spec.task.container)).map(normalize));
         // Only admins may add bind mounts, so others must not learn which paths exist.

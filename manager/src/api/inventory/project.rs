@@ -88,6 +88,15 @@ impl InventoryService {
             nodes: results.into_iter().map(node).collect(),
             failures,
             has_host_access,
+            foreign_paths: project_paths::of_other_stacks(&state, &name)
+                .into_iter()
+                .filter_map(|(path, stack)| has_host_access.then(|| (path, stack.to_string())))
+                .collect(),
+            written_paths: project_paths::written_by_others(&state, &name)
+                .into_iter()
+                .filter(|_| has_host_access)
+                .map(str::to_owned)
+                .collect(),
         })
     }
 }

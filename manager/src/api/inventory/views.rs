@@ -11,7 +11,7 @@ use manager_core::{
         derived::{claims::is_host_path, edge_service::edge_service},
         records::volumes::{Owner, Status, Storage},
     },
-    volumes::{has_failed_over, is_defined_by_stack, users},
+    volumes::{has_failed_over, is_defined_by_stack, per_node_copies, users},
 };
 use proto::{
     model::{
@@ -96,6 +96,11 @@ pub(super) fn volumes(
         volumes.push(ClusterVolume { is_unreachable: true, ..volume(user, state, copy.node, summary) });
     }
     volumes.retain(|volume| has_access(user, state, volume.name()));
+    let per_node = per_node_copies(state);
+    for volume in &mut volumes {
+        volume.is_per_node =
+            volume.node_id.parse().is_ok_and(|node| per_node.contains(&(volume.name(), node)));
+    }
     volumes.sort_by(|one, other| (one.name(), &one.hostname).cmp(&(other.name(), &other.hostname)));
     volumes
 }

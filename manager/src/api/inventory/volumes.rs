@@ -18,7 +18,7 @@ use manager_core::{
     volumes::{self, VolumeError},
 };
 use proto::{
-    model::{NodeId, UserRole, mount_options::LOCAL_DRIVER},
+    model::{NodeId, UserRole, mount_options::LOCAL_DRIVER, retired::is_retired},
     wire::{
         AdoptVolumeRequest, ListClusterVolumesRequest, ListClusterVolumesResponse, ListNodeDataResponse,
         NodeData, NodeQuery, RemoveClusterVolumeRequest,
@@ -82,6 +82,11 @@ impl InventoryService {
         {
             return Err(failed("Shoal never deletes a directory of the host: delete it on the node".into()));
         }
+        if !is_lost && !is_admin(author) && is_retired(&name) {
+            return Err(Status::permission_denied(format!(
+                "cannot {action}: deleting a retired copy requires the admin role"
+            )));
+        }
         // Only admins may mount a plugin's volume.
         if !is_lost && !is_admin(author) && copy.volume.as_ref().is_some_and(|it| it.driver != LOCAL_DRIVER) {
             return Err(Status::permission_denied(format!(
@@ -136,13 +141,7 @@ impl InventoryService {
         let node = find::node(&self.state().await?, node).map_err(of_find)?.id;
         self.refresh.nodes(vec![node], &self.refresh.mounted_paths()).await.map_err(of_propose)?;
         let state = self.store.latest();
-        let mut data = volumes::waiting_without(&state, node);
-        // What a move leaves behind is only a spare copy.
-        let is_spare = |name: &str| {
-            state.backups().retirements.iter().any(|it| it.expires && it.node == node && it.keep_as == name)
-        };
-        data.retain(|(copy, services)| !services.is_empty() || !is_spare(&copy.name));
-        let data = data.into_iter().map(|(copy, services)| NodeData {
+        let data = volumes::waiting_without(&state, node).into_iter().map(|(copy, services)| NodeData {
             name: copy.name.clone(),
             is_movable: Some(backups::moves_with_node(&state, copy)),
             services: services.iter().map(ToString::to_string).collect(),

@@ -4,7 +4,7 @@ use super::{Membership, MembershipError};
 use crate::{
     caller::caller_node,
     consensus::members::{Newcomer, NewcomerError},
-    rpc::status::{leader_changing, of_membership, of_propose},
+    rpc::status::{leader_changing, of_membership, of_node, of_propose},
 };
 use manager_core::{
     cluster::{
@@ -12,6 +12,7 @@ use manager_core::{
         membership::{LEFT, check_demotion, departure, record_of_leaving},
     },
     node_removal::removal,
+    requests::node::check_volumes,
     state::State,
 };
 use proto::{
@@ -51,6 +52,9 @@ impl membership_server::Membership for Membership {
         let Some(known) = state.node(node) else { return Ok(Response::new(LeaveResponse {})) };
         if known.manager.is_some() {
             self.check_leave(&state, known, force)?;
+        }
+        if !force {
+            check_volumes(&state, node).map_err(of_node)?;
         }
         self.hub.leave(node);
         let (this, known) = (self.clone(), known.clone());

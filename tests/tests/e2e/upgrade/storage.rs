@@ -80,7 +80,7 @@ fn releases_project_files_snapshots_alerts_and_bridges_survive_an_upgrade() -> R
 }
 
 #[test]
-fn no_kind_of_storage_replaces_a_task_in_an_upgrade_or_the_next_deployment() -> Result<()> {
+fn no_kind_of_storage_replaces_a_task_in_an_upgrade() -> Result<()> {
     let Some(released) = program_before() else { return Ok(()) };
     let (current, cluster) = (program()?, TestCluster::start_as(&released, 1, 1, &ANY_DISK)?);
     cluster.tolerate_slow_restarts()?;
@@ -95,11 +95,55 @@ fn no_kind_of_storage_replaces_a_task_in_an_upgrade_or_the_next_deployment() -> 
     }
     cluster.wait_until("the feature level has risen", SOON, || Ok(level(&cluster)? == FEATURE_LEVEL))?;
     kinds.expect("old", "first")?;
-    kinds.deploy(&current, "1")?;
     assert_eq!(tasks()?, before);
+    // The server's read-only project file becomes a copy.
+    kinds.deploy(&current, "1")?;
+    assert_eq!(tasks()?[1], before[1]);
     kinds.deploy(&current, "2")?;
     kinds.expect("old", "first")?;
     shoal(&cluster, "stack rm server laptop")?;
+    cluster.finish()
+}
+
+#[test]
+fn a_volume_with_several_copies_and_one_in_the_middle_of_a_move_survive_an_upgrade() -> Result<()> {
+    let Some(released) = program_before() else { return Ok(()) };
+    let (current, cluster) = (program()?, TestCluster::start_as(&released, 1, 1, &ANY_DISK)?);
+    cluster.tolerate_slow_restarts()?;
+    let app = App::start(&cluster, "w1")?;
+    let options = "--replicas 2 --replicas-max-per-node 1 --update-monitor 100ms --stop-signal KILL";
+    let create = format!(
+        "service create -q --name web {options} --mount src=uploads,dst=/data test:1 /bin/sleep 1000000"
+    );
+    cli(&cluster, &released, &create)?;
+    let sh = |slot: &str, script: &str| cluster.shoal(&["exec", slot, "/bin/sh", "-ec", script]);
+    for slot in ["web.1", "web.2"] {
+        sh(slot, &format!("echo -n {slot} >/data/name"))?;
+    }
+    let tasks = || Ok::<_, anyhow::Error>([cluster.running("web")?, cluster.running("app_db")?]);
+    let (before, mut gate) = (tasks()?, app.gate("w1")?);
+    let mut client = cluster.spawn("m1", &["volume", "move", "app_data", "m1"])?;
+    gate.await_reader()?;
+    // An interrupt would cancel the move.
+    client.kill().and_then(|()| client.wait())?;
+
+    restart(&cluster, "m1", &current)?;
+    cluster.wait_until("w1 has reconnected", SOON, || app.sh("true").map(|_| true))?;
+    assert_eq!(tasks()?, before);
+    drop(gate);
+    app.await_note("m1", "first")?;
+    restart(&cluster, "w1", &current)?;
+    cluster.wait_until("the feature level has risen", SOON, || Ok(level(&cluster)? == FEATURE_LEVEL))?;
+    assert_eq!(tasks()?[0], before[0]);
+
+    let listed = shoal(&cluster, "volume ls --cluster --filter name=uploads --format {{.Status}}")?;
+    assert_eq!(listed, "used (per node)\nused (per node)");
+    shoal(&cluster, "service update -q --force web")?;
+    for slot in ["web.1", "web.2"] {
+        assert_eq!(sh(slot, "cat /data/name")?, slot);
+    }
+    shoal(&cluster, "service rm web")?;
+    shoal(&cluster, "stack rm app")?;
     cluster.finish()
 }
 

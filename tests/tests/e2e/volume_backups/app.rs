@@ -64,7 +64,8 @@ impl<'a> App<'a> {
     /// Waits until a node has a volume whose name starts with `prefix`, with this note.
     pub fn await_copy(&self, node: &str, prefix: &str, note: &str) -> Result<()> {
         self.cluster.wait_until(&format!("{node} has the note `{note}` in {prefix}"), SOON, || {
-            let names = self.cluster.shoal_on(node, &["volume", "ls", "-q"])?;
+            let list = |line: &[&str]| self.cluster.shoal_on(node, &[&["volume", "ls", "-q"], line].concat());
+            let names = list(&[])? + "\n" + &list(&["--retired"])?;
             let name = names.lines().find(|name| name.starts_with(prefix)).with_context(|| names.clone())?;
             Ok(fs::read_to_string(data_dir(self.cluster, node, name).join("note"))? == note)
         })

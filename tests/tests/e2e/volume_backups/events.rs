@@ -144,7 +144,7 @@ fn relocate(kinds: &Kinds<'_>, _: &Bucket) -> Result<()> {
     let (cluster, disk) = (kinds.cluster, kinds.disk("server")?.display().to_string());
     let mount = format!("--mount type=bind,src={disk},dst=/disk,ro,bind-anywhere");
     shoal(cluster, &format!("service create -d --name reader --replicas 0 {mount} kinds:1"))?;
-    let drained = cluster.run("m1", &["node", "drain", "--move-volumes", "w1"])?;
+    let drained = cluster.run("m1", &["node", "drain", "w1"])?;
     let notes = String::from_utf8_lossy(&drained.stderr).into_owned();
     succeeded(cluster, drained)?;
     ensure!(notes.contains(&format!("other services mount {disk},")), "{notes}");

@@ -11,6 +11,7 @@ mod lifecycle;
 mod nodes;
 mod offsite;
 mod project_files;
+mod rules;
 mod shop;
 mod stacks;
 

@@ -107,7 +107,7 @@ fn lose_the_databases_node(shop: &mut Shop<'_>) -> Result<()> {
 fn replace_the_databases_node(shop: &mut Shop<'_>) -> Result<()> {
     let cluster = shop.cluster;
     let mut gate = Gate::create(data_dir(cluster, "w2", DATABASE).join("gate"))?;
-    let drain = spawn(cluster, "m1", "node drain --move-volumes w2")?;
+    let drain = spawn(cluster, "m1", "node drain w2")?;
     gate.await_reader()?;
     shop.check_and_add("copy")?;
     drop(gate);

@@ -11,8 +11,11 @@
 //! <data>/volumes/<name>/.delivery      the record of the files that were delivered one by one
 //! <data>/volumes/<name>/.removing      its content on the way out; with a `volume.json` somebody may need it yet
 //! <data>/volumes/<name>/.removed       present from its removal until a service task mounts the name again
+//! <data>/volumes/<name>/.retired       present if it is a retired copy that expires
+//! <data>/volumes/<name>/.disk          present if `_data` is on a disk of its own
 //! <data>/volumes/<name>/.standalone    present until a service task mounts the volume
 //! <data>/volumes/<name>/.unwritten     the fingerprint of a kept anonymous volume with only its image's files
+//! <data>/volumes/.former-nodes         the IDs under which the machine has left a cluster
 //! <data>/task-volumes/<task>/<n>/_data an anonymous volume of a service task, removed with the task and its `holds`
 //! ```
 //!
@@ -26,8 +29,10 @@ mod copy;
 mod delivery;
 mod device;
 mod directory_mark;
+mod disk_mark;
 mod events;
 mod filling;
+mod former_nodes;
 mod holds;
 mod host_directories;
 mod image_root;
@@ -41,6 +46,7 @@ mod record;
 mod removal_mark;
 mod replicated;
 mod report;
+mod retired;
 mod shared;
 mod sources;
 mod standalone_mark;
@@ -126,15 +132,17 @@ pub(crate) enum VolumeError {
     #[error("cannot mount volume `{name}`")]
     Unmounted { name: String, source: link::Unmounted },
     #[error("cannot mount volume `{name}`")]
+    Disk { name: String, source: io::Error },
+    #[error("cannot mount volume `{name}`")]
     Address {
         name: String,
         #[source]
         source: AddressError,
     },
     #[error(
-        "volume `{name}` already exists on this node as {there}; use another name, or remove `{path}` on the node"
+        "volume `{name}` already exists on this node as {there}; use another name, or remove it with `shoal volume rm`"
     )]
-    Other { name: String, there: String, path: PathBuf },
+    Other { name: String, there: String },
     #[error(
         "volume `{name}` on this node is not a plain local volume but {there}, and the user who added it \
          to the service has no host access: ask an admin to remove the mount from the service and add it \
@@ -280,8 +288,10 @@ impl Volumes {
         if is_new {
             self.emit("create", name, volume.plugin.as_deref(), Vec::new());
         }
+        let failed = |source| VolumeError::Make { name: name.into(), path: dir.clone(), source };
+        retired::unmark(&dir).map_err(failed)?;
         if consumer == Consumer::ServiceTask {
-            let failed = |source| VolumeError::Make { name: name.into(), path: dir.clone(), source };
+            disk_mark::check(&dir).map_err(|source| VolumeError::Disk { name: name.into(), source })?;
             standalone_mark::clear(&dir).and_then(|()| removal_mark::clear(&dir)).map_err(failed)?;
         }
         let is_unwritten = options.labels.contains_key(KEPT_LABEL)
@@ -337,14 +347,14 @@ fn make(
     let failed = |source| VolumeError::Make { name: name.into(), path: folder.into(), source };
     let data = folder.join(DATA);
     if link::is_present(&data) {
-        return Ok((there(folder, name, options)?, false));
+        return Ok((there(folder, name, options, consumer)?, false));
     }
     fs::DirBuilder::new().recursive(true).mode(0o711).create(folder).map_err(failed)?;
     // Another task that uses the volume for the first time at this moment waits here.
     let lock = locked(folder).map_err(failed)?;
     put_back(folder).map_err(failed)?;
     if link::is_present(&data) {
-        return Ok((there(folder, name, options)?, false));
+        return Ok((there(folder, name, options, consumer)?, false));
     }
     let record = Record { plugin: owner(name, options, plugins)?, ..Record::of(options) };
     let making = folder.join(MAKING);
@@ -370,9 +380,12 @@ fn make(
     Ok((Volume { data, device, plugin: record.plugin.map(|plugin| plugin.name) }, true))
 }
 
-/// Removes the copies of an image's content that a crash left next to a volume, its versions of project files, and its capture.
+/// Removes the copies of an image's content that a crash left next to a volume, its versions of project files, its capture and its marks.
 fn remove_copies(dir: &Path) -> io::Result<()> {
-    [MAKING, MOVING, PROJECT, DELIVERY, CAPTURE].into_iter().try_for_each(|name| remove_tree(&dir.join(name)))
+    [MAKING, MOVING, PROJECT, DELIVERY, CAPTURE]
+        .into_iter()
+        .try_for_each(|name| remove_tree(&dir.join(name)))?;
+    [retired::FILE, disk_mark::FILE].into_iter().try_for_each(|name| copies::remove_durably(&dir.join(name)))
 }
 
 /// Locks a volume, and keeps what its file says: see [`abandoned`].
@@ -414,18 +427,29 @@ fn owner(
     }
 }
 
-/// Opens an existing volume, and rejects a mount whose driver or device differs from the volume's.
-fn there(folder: &Path, name: &str, options: &VolumeOptions) -> Result<Volume, VolumeError> {
+/// Opens an existing volume, and rejects a mount whose driver or device differs from the volume's. A service may point a share
+/// to another one, since the node has none of its data.
+fn there(
+    folder: &Path,
+    name: &str,
+    options: &VolumeOptions,
+    consumer: Consumer,
+) -> Result<Volume, VolumeError> {
     let failed = |source| VolumeError::Make { name: name.into(), path: folder.into(), source };
     link::check_mounted(&folder.join(DATA))
         .map_err(|source| VolumeError::Unmounted { name: name.into(), source })?;
-    let record = Record::read(folder).map_err(failed)?;
+    let mut record = Record::read(folder).map_err(failed)?;
+    let is_share = record.device.is_some() && record.host_directory().is_none();
+    if consumer == Consumer::ServiceTask && is_share && options.is_share() && record.device != options.device
+    {
+        record.device.clone_from(&options.device);
+        record.replace(folder).map_err(failed)?;
+    }
     let moved_from = record.labels.get(host_directories::MOVED_FROM_LABEL).map(String::as_str);
     let is_same = (&options.device, &options.plugin) == (&record.device, &record.plugin)
         || moved_from.is_some() && moved_from == options.host_directory();
     if options.is_elsewhere() && !is_same || options.is_local && record.plugin.is_some() {
-        let (name, there, path) = (name.to_owned(), record.shown(), folder.to_owned());
-        return Err(VolumeError::Other { name, there, path });
+        return Err(VolumeError::Other { name: name.to_owned(), there: record.shown() });
     }
     // Who may name the device has been asked already if it is named.
     let is_folder = record.device.is_none() && record.plugin.is_none();

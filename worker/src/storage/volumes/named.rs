@@ -1,13 +1,13 @@
 //! The named volumes of a node, as people see, make and remove them.
 
 use super::{
-    DATA, Origin, REMOVING, Volumes, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, link, locked,
-    put_back, record::Record, removal_mark, remove_copies, standalone_mark,
+    DATA, Origin, REMOVING, Volumes, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, link, local,
+    locked, put_back, record::Record, removal_mark, remove_copies, standalone_mark,
 };
 use crate::OwnEvents;
 use proto::model::{
     Mount, MountKind, VolumeDevice, VolumeOptions, VolumePlugin, host_path::is_host_path, mount::MountError,
-    mount_options::ANONYMOUS_LABEL,
+    mount_options::ANONYMOUS_LABEL, retired::is_retired,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -180,7 +180,7 @@ impl NamedVolumes {
         self.find(name)?.ok_or_else(|| NamedVolumeError::NotFound(name.to_owned()))
     }
 
-    /// Removes a volume unless `why_not` knows a reason; returns the bytes that it took.
+    /// Removes a volume unless `why_not` returns a reason, and returns the bytes freed. The data of a service becomes a retired copy.
     ///
     /// A task may come to need it at this very moment. So its content is moved aside, then `why_not` is asked once more: a
     /// task that was there before finds the volume again, one that comes later a new one.
@@ -218,6 +218,12 @@ impl NamedVolumes {
             }
             return link::remove(&removing).map(|()| bytes).map_err(failed("remove", &removing));
         }
+        let is_kept = !standalone_mark::is_set(&folder)
+            && !is_retired(name)
+            && !link::is_link(&data)
+            && !local::is_relocated(&folder)
+            && !Record::read(&folder).is_ok_and(|record| record.labels.contains_key(ANONYMOUS_LABEL))
+            && local::is_empty(&data).is_ok_and(|is_empty| !is_empty);
         let bytes = disk_usage(&link::resolve(&data)).map_err(|source| match source.kind() {
             // Its content would be lost.
             io::ErrorKind::CrossesDevices => NamedVolumeError::Mounted { name: name.to_owned(), source },
@@ -236,6 +242,16 @@ impl NamedVolumes {
             return Err(refused(reason));
         }
         let record = Record::read(&folder).map_err(failed("read the metadata of", &folder))?;
+        let retired = if is_kept { self.0.retire_removed(name, &removing) } else { Ok(()) };
+        let bytes = match retired {
+            Ok(()) if is_kept => 0,
+            // A full disk would delete the copy at once.
+            Err(error) if error.kind() != io::ErrorKind::StorageFull => {
+                fs::rename(&removing, &data).map_err(failed("restore", &data))?;
+                return Err(failed("retire", &data)(error));
+            }
+            _ => bytes,
+        };
         // Before its plugin is asked, which may not remove it a second time.
         Record::remove(&folder).map_err(failed("remove", &folder))?;
         if let Some(plugin) = &record.plugin
@@ -250,9 +266,10 @@ impl NamedVolumes {
             .map_err(failed("remove", &folder))?;
         // A full disk must not prevent the removal. Without the mark, a bound task needs `service leave-data`.
         let _ = removal_mark::set(&folder);
-        // The directory stays with its lock, on which a task may be waiting. The names of anonymous volumes are not
-        // reused, so theirs would accumulate.
-        let rest = if record.labels.contains_key(ANONYMOUS_LABEL) { &folder } else { &removing };
+        // The directory stays with its lock, on which a task may be waiting. The names of anonymous volumes and retired copies
+        // are not reused, so theirs would accumulate.
+        let rest =
+            if record.labels.contains_key(ANONYMOUS_LABEL) || is_retired(name) { &folder } else { &removing };
         link::remove(rest).map_err(failed("remove", rest))?;
         self.0.emit("destroy", name, record.plugin.as_ref().map(|plugin| plugin.name.as_str()), Vec::new());
         Ok(bytes)

@@ -1,8 +1,8 @@
 //! Describes the named volumes for the leader's records.
 
 use super::{
-    DATA, REMOVING, Volumes, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, link, local,
-    record::Record,
+    DATA, REMOVING, Volumes, disk_mark, host_directories::HIDDEN_PREFIX, import_mark::ImportMark, link,
+    local, record::Record,
 };
 use proto::{
     model::{mount_options::ANONYMOUS_LABEL, stack::stack_of},
@@ -55,6 +55,7 @@ fn report(dir: &Path) -> Option<VolumeReport> {
         Ok(record) if record.labels.contains_key(ANONYMOUS_LABEL) => return None,
         Ok(record) if record.device.is_some() || record.plugin.is_some() => DataContents::External,
         Ok(_) if link::is_link(&dir.join(DATA)) => DataContents::Data,
+        Ok(_) if disk_mark::check(dir).is_err() => DataContents::Data,
         Ok(_) if local::is_empty(&dir.join(DATA)).unwrap_or(false) => DataContents::Empty,
         _ => DataContents::Data,
     };

@@ -1,8 +1,11 @@
 //! Decides whether a project path is a bind mount, a read-only copy or a volume.
 
-use super::{Local, ProjectMount, below, child, label, mounts_of};
+use super::{Local, ProjectMount, archive::pack, below, child, label, mounts_of, plan::layout};
 use proto::{
-    model::project_files::{DIGEST_LABEL, PATH_LABEL},
+    model::{
+        project_files::{DIGEST_LABEL, PATH_LABEL},
+        writers::{is_shared, overlap},
+    },
     wire::{
         InspectProjectRequest, InspectProjectResponse, Mount, ProjectNode, ProjectService, ServiceSpec,
         mount::Kind, service_spec::Mode,
@@ -40,12 +43,14 @@ pub struct Survey {
     pub cluster: InspectProjectResponse,
     /// Who deploys.
     pub deployer: Deployer,
+    /// The result of [`Survey::find_unsendable`].
+    pub unsendable: BTreeSet<String>,
 }
 
 /// Who deploys, which decides about a path that is bound to another checkout on a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Deployer {
-    /// The bind mount stays, with a warning.
+    /// A read-only path becomes a copy, unless it is untracked. A writable one stays, with a warning.
     #[default]
     Client,
     /// It is an error if the path has tracked files, because their commits would never arrive.
@@ -98,27 +103,85 @@ impl Survey {
         if self.data_paths().contains(path) {
             return self.locate_data(path);
         }
-        let is_on_nodes = self.is_on_nodes(mount);
-        let inherited = self.inherit(path);
-        match (self.deployed_bind(mount), inherited) {
+        match (self.deployed_bind(mount), self.inherit(path)) {
             (_, Some(bind @ Location::Bind(_))) => bind,
-            (Some(_), None)
-                if self.deployer == Deployer::OverwritingRun
-                    && self.has_tracked(path)
-                    && self.can_send(mount) =>
-            {
-                Location::Sent
-            }
-            (Some(deployed), _) => Location::Bind(if is_on_nodes { source } else { deployed }.clone()),
             // With `.:/app`, the first cache file would otherwise freeze every configuration file of the project.
             (None, Some(Location::Volume(root))) if root == "." && mount.local == Local::File => {
                 Location::Sent
             }
             (None, Some(volume)) => volume,
-            (None, None) if self.was_sent(mount) => Location::Sent,
-            (None, None) if is_on_nodes || !self.can_send(mount) => Location::Bind(source.clone()),
-            (None, None) => Location::Sent,
+            _ if !self.stays_live(mount) => Location::Sent,
+            (Some(deployed), _) if !self.is_on_nodes(mount) => Location::Bind(deployed.clone()),
+            _ => Location::Bind(source.clone()),
         }
+    }
+
+    /// Whether a read-only path is a bind mount, because a copy could not stand for it.
+    fn stays_live(&self, mount: &ProjectMount) -> bool {
+        let (path, source, deployed) = (mount.path.as_str(), &mount.mount.source, self.deployed_bind(mount));
+        // Another stack's data at one of this stack's own writable paths must stay hidden.
+        let own = Vec::from_iter(
+            self.data_paths().into_iter().map(|it| compose::join(&self.checkout.directory, it)),
+        );
+        let is_written = |it: &String| {
+            overlap(Path::new(it), Path::new(deployed.unwrap_or(source)))
+                && own.iter().all(|data| below(it, data).is_none())
+        };
+        // The checkout on the node may have files that this one lacks.
+        let needs_other_checkout = match self.deployer {
+            _ if deployed.is_none_or(|it| it == source) || self.is_on_nodes(mount) => false,
+            Deployer::Client => self.tracked.is_some() && !self.has_tracked(path),
+            Deployer::Run => true,
+            Deployer::OverwritingRun => !self.has_tracked(path),
+        };
+        if deployed.is_none() && !self.is_on_nodes(mount) {
+            return !self.can_send(mount) && !self.was_sent(mount);
+        }
+        needs_other_checkout
+            || self.unsendable.contains(path)
+            || self.cluster.written_paths.iter().any(is_written)
+            || !self.was_sent(mount)
+                && (!self.can_send(mount)
+                    || !mount.local.has_contents() && !self.is_empty_on_nodes(deployed.unwrap_or(source)))
+    }
+
+    /// Finds the read-only paths that a node has, and that are too large, unreadable or contain sockets.
+    pub fn find_unsendable(&mut self, mut bytes_left: u64) {
+        let mounts =
+            self.mounts.iter().filter(|it| it.local.has_contents() && self.locate(it) == Location::Sent);
+        let live = mounts.filter(|it| self.deployed_bind(it).is_some() || self.is_on_nodes(it));
+        let mut unsendable = BTreeSet::new();
+        for path in BTreeSet::from_iter(live.map(|it| it.path.as_str())) {
+            let source = Path::new(&self.checkout.directory).join(path);
+            match pack(Some(source.as_path()), &layout(self, path), bytes_left) {
+                Ok(archive) if archive.skipped.is_empty() => {
+                    bytes_left = bytes_left.saturating_sub(archive.bytes.len() as u64);
+                }
+                _ => _ = unsendable.insert(path.to_owned()),
+            }
+        }
+        self.unsendable = unsendable;
+    }
+
+    /// Returns the services with a task whose bind mount shows a file that has since been replaced.
+    pub fn stale_services(&self) -> Vec<String> {
+        let reported =
+            self.cluster.nodes.iter().flat_map(|node| &node.found).flat_map(|found| &found.stale_services);
+        reported.filter(|name| self.mounts.iter().any(|it| it.service.name == **name)).cloned().collect()
+    }
+
+    /// Returns the other stack that keeps its data at a project path, unless all of this one's services share it.
+    pub(super) fn other_owner(&self, path: &str) -> Option<&String> {
+        let source = compose::join(&self.checkout.directory, path);
+        let shares = |mount: &ProjectMount| {
+            let container = mount.service.task.iter().flat_map(|task| &task.container);
+            let mut labels = container.map(|it| &it.labels).chain([&mount.service.labels]);
+            labels.any(|it| is_shared(&it.clone().into_iter().collect()))
+        };
+        self.mounts.iter().find(|it| it.path.value == path && !it.mount.read_only && !shares(it))?;
+        let others =
+            self.cluster.foreign_paths.iter().filter(|(it, _)| overlap(Path::new(it), Path::new(&source)));
+        others.map(|(_, stack)| stack).min()
     }
 
     /// Locates one of the [`Survey::data_paths`]. All of its mounts share the result.
@@ -134,8 +197,8 @@ impl Survey {
                 Location::Bind(if has_moved { source } else { known.clone() })
             }
             None => self.inherit(path).unwrap_or_else(|| {
-                let is_bind =
-                    mounts().all(|it| self.is_on_nodes(it)) || mounts().any(|it| !self.can_send(it));
+                let is_bind = self.other_owner(path).is_none() && mounts().all(|it| self.is_on_nodes(it))
+                    || mounts().any(|it| !self.can_send(it));
                 if is_bind { Location::Bind(source) } else { Location::Volume(path.to_owned()) }
             }),
         }

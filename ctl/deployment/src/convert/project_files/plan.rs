@@ -52,7 +52,7 @@ struct Contents {
 pub(super) struct Planner<'a> {
     pub survey: &'a Survey,
     pub bytes_left: u64,
-    /// A separate limit for the archives of bind mounts, so that they never displace one that a mount needs.
+    /// A separate limit for the tracked files of bind mounts, so that they never displace one that a mount needs.
     pub bind_bytes_left: u64,
     /// The host paths whose archives are planned.
     pub accompanied: BTreeSet<String>,
@@ -114,18 +114,17 @@ impl Planner<'_> {
             *old = new;
         }
         // A parent shows the data that other mounts write below it, as it would on one machine.
-        let is_bind = matches!(location, Location::Bind(_));
+        if matches!(location, Location::Bind(_)) {
+            return;
+        }
         for (rest, location) in separate_children(survey, path) {
-            if is_bind && !survey.binds_child(mount, rest) {
-                continue;
-            }
             let target = child(&mount.mount.target, rest);
             let is_covered = |it: &Mount| {
                 below(&target, &it.target).is_some() && below(&mount.mount.target, &it.target).is_none()
             };
             if !mounts_of(&mount.service).iter().any(is_covered) {
                 let mut bind = Mount { target, ..mount.mount.clone() };
-                if is_bind {
+                if matches!(location, Location::Bind(_)) {
                     // The writer may not have created it yet.
                     bind.bind.get_or_insert_default().create_source = true;
                 }
@@ -177,7 +176,11 @@ impl Planner<'_> {
             is_file: cluster.paths.get(path).map_or(was_file, |record| record.is_file),
         };
         let is_stored = kept.digest.as_ref().is_none_or(|digest| cluster.stored_digests.contains(digest));
-        let (local, layout) = (Local::of(directory, path), layout(survey, path));
+        let (local, mut layout) = (Local::of(directory, path), layout(survey, path));
+        // The untracked files are the other stack's data.
+        if local == Local::Directory && survey.other_owner(path).is_some() {
+            layout.only = Some(survey.tracked_below(path).unwrap_or_default());
+        }
         if matches!(local, Local::Missing | Local::Unportable) && kept.digest.is_some() && is_stored {
             let only_mount_points = pack(None, &layout, 0).ok().map(|archive| archive.digest.to_string());
             if kept.digest != only_mount_points {
@@ -220,7 +223,7 @@ impl Planner<'_> {
             !volume.is_empty() && deployed.is_some() && is_stored && copies.is_empty() && !has_new_code;
         if let Some(failure) = cluster.failures.first().filter(|_| is_unchecked && digest != kept.digest) {
             let node = &failure.hostname;
-            self.warn(at, &format!("is not updated, because node {node} may have its volume and did not respond: deploy again later"));
+            self.plan.fail(at, &format!("cannot be updated, because node {node} may have its volume and did not respond: deploy again later"));
             return kept;
         }
         // New contents would replace the tasks to no effect.
@@ -260,14 +263,18 @@ impl Planner<'_> {
             let decision = match location {
                 Location::Bind(_) => format!("bind mount of {source} on the node"),
                 Location::Sent => "sent with the stack, read-only".to_owned(),
-                Location::Volume(_) => format!("stored in volume {source}"),
+                Location::Volume(root) => match survey.other_owner(root) {
+                    Some(stack) => format!(
+                        "stored in volume {source} without its untracked files, which belong to stack {stack}"
+                    ),
+                    None => format!("stored in volume {source}"),
+                },
             };
             self.plan.decisions.insert(format!("{}: {decision}", mount.path.value));
         }
         let is_missing = mount.local == Local::Missing && !survey.data_paths().contains(mount.path.as_str());
         let nowhere = || "does not exist: create it, or correct the path".to_owned();
-        let is_delivered = !survey.nodes_with_data(source).is_empty()
-            || self.plan.sent.get(source).is_some_and(|it| it.tracked.is_none() && it.live_nodes.is_empty());
+        let is_delivered = !survey.nodes_with_data(source).is_empty();
         let warning = match location {
             Location::Bind(_) if is_delivered => return,
             Location::Bind(_) if survey.deployer != Deployer::Client && *source != mount.mount.source && survey.has_tracked(&mount.path) => {

@@ -1,13 +1,12 @@
-//! Plans the archives that accompany mounts: the copies of read-only bind mounts, and the tracked files of writable paths.
+//! Plans the archives that accompany mounts: the tracked files of writable paths.
 
 use super::{
     Archive, Local, ProjectMount, Survey,
     archive::{Layout, PackError, pack},
     below, child,
     conflicts::Check,
-    location::{Location, probe},
-    mounts_of,
-    plan::{Planner, layout, separate_children},
+    location::{Deployer, Location, probe},
+    plan::{Planner, separate_children},
 };
 use compose::At;
 use proto::{
@@ -31,14 +30,21 @@ impl Planner<'_> {
             let Location::Bind(root) = survey.locate_data(path) else { return None };
             (child(&root, rest) == source).then_some((path, root))
         });
-        let key = root.as_ref().map_or(source, |(_, root)| root.as_str());
+        let Some((path, key)) = &root else { return };
         let is_allowed = survey.cluster.has_host_access || survey.deployed_sent(key).is_some();
         if !is_allowed || !self.accompanied.insert(key.to_owned()) {
             return;
         }
-        let Some((path, _)) = &root else { return self.send_copy(&mount.path, source) };
         let at = mount.path.with((*path).to_owned());
-        self.send_tracked(&at, key);
+        let is_changed = self.send_tracked(&at, key);
+        let is_other_checkout = source != mount.mount.source && survey.nodes_with_data(key).is_empty();
+        // A run has its own error.
+        if is_changed && is_other_checkout && survey.deployer == Deployer::Client {
+            self.plan.fail(&at, &format!(
+                "has changed, but is a bind mount of {key}, which this deployment does not reach: deploy from that directory, or \
+                 mount the files read-only"
+            ));
+        }
         if let Some(node) = survey.nodes_with_data(key).first()
             && !self.plan.sent.contains_key(key)
             && Local::of(&survey.checkout.directory, path).has_contents()
@@ -48,54 +54,6 @@ impl Planner<'_> {
                 &at,
                 &format!("has moved to a volume on node {node}, which receives only files that Git tracks"),
             );
-        }
-    }
-
-    /// Sends a read-only bind mount for the nodes that lack it.
-    fn send_copy(&mut self, at: &At<String>, source: &str) {
-        let (survey, directory) = (self.survey, &self.survey.checkout.directory);
-        let (deployed, local) = (survey.deployed_sent(source), Local::of(directory, at));
-        if deployed.is_none() && !local.has_contents() {
-            return;
-        }
-        if matches!(local, Local::Missing | Local::Unportable) {
-            self.warn(at, "is not in this project directory, so the deployed copy stays");
-            return self.keep_sent(source);
-        }
-        let live_nodes = survey.live_nodes(source, deployed.as_ref(), false);
-        let packed = match survey.shown_data(at) {
-            Some(inner) => Err(format!(
-                "it contains the writable path {inner}: mount that at its place in this directory too"
-            )),
-            None => pack(
-                Some(Path::new(directory).join(at.as_str()).as_path()),
-                &layout(survey, at),
-                self.bind_bytes_left,
-            )
-            .map_err(|error| error.to_string()),
-        };
-        let uses_copy = |node: &ProjectNode| {
-            let mut mounts = survey.mounts.iter().filter(|it| it.path.value == at.value);
-            !live_nodes.contains(&node.node_id) && mounts.any(|it| node.running.contains(&it.service.name))
-        };
-        let is_needed =
-            deployed.is_some() && (live_nodes.is_empty() || survey.cluster.nodes.iter().any(uses_copy));
-        match packed {
-            Ok(archive) => {
-                let (path, digest, is_file) =
-                    (at.value.clone(), archive.digest.clone(), local == Local::File);
-                self.add_sent(
-                    at,
-                    source,
-                    SentPath { path, digest, is_file, live_nodes, tracked: None },
-                    archive,
-                );
-            }
-            Err(why) if is_needed => self.plan.fail(at, &format!("cannot be sent: {why}")),
-            Err(why) => self.warn(
-                at,
-                &format!("ties its tasks to the nodes that have it, because it is not sent: {why}"),
-            ),
         }
     }
 
@@ -145,11 +103,7 @@ impl Planner<'_> {
             path: at.value.clone(),
             digest: archive.digest.clone(),
             is_file: local == Local::File,
-            live_nodes: if is_bind {
-                survey.live_nodes(source, deployed.as_ref(), true)
-            } else {
-                BTreeSet::new()
-            },
+            live_nodes: if is_bind { survey.live_nodes(source, deployed.as_ref()) } else { BTreeSet::new() },
             tracked: Some(tracked),
         };
         self.add_sent(at, source, sent, archive);
@@ -226,11 +180,10 @@ impl Survey {
     }
 
     /// Returns the nodes that mount a host path itself. One that could not be probed keeps its state.
-    fn live_nodes(&self, source: &str, deployed: Option<&SentPath>, is_writable: bool) -> BTreeSet<String> {
+    fn live_nodes(&self, source: &str, deployed: Option<&SentPath>) -> BTreeSet<String> {
         let was_live = |id: &String| deployed.is_some_and(|it| it.live_nodes.contains(id));
-        let is_live = |node: &&ProjectNode| match probe(node, source) {
-            Some(has_contents) => has_contents || is_writable || was_live(&node.node_id),
-            None => !self.cluster.has_host_access && was_live(&node.node_id),
+        let is_live = |node: &&ProjectNode| {
+            probe(node, source).is_some() || !self.cluster.has_host_access && was_live(&node.node_id)
         };
         let silent = self.cluster.failures.iter().map(|failure| failure.node_id.clone());
         let mut live: BTreeSet<String> = silent.filter(|id| deployed.is_none() || was_live(id)).collect();
@@ -239,32 +192,5 @@ impl Survey {
             live.remove(&moved.node_id);
         }
         live
-    }
-
-    /// Whether a read-only bind mount gets a second one for the writable path `rest` below it, which then follows its data. One
-    /// that is deployed without a copy gets none, because that would replace the tasks of an unchanged service.
-    pub(super) fn binds_child(&self, mount: &ProjectMount, rest: &str) -> bool {
-        let Location::Bind(source) = self.locate(mount) else { return false };
-        let (path, target) = (child(&mount.path, rest), child(&mount.mount.target, rest));
-        let is_separable = self.data_paths().into_iter().all(|data| below(&mount.path, data).is_none())
-            && self.locate_data(&path) == Location::Bind(child(&source, rest))
-            && Local::of(&self.checkout.directory, &path) != Local::Unportable;
-        let deployed = self.deployed.iter().filter(|it| it.name == mount.service.name);
-        let has_it = deployed.flat_map(mounts_of).any(|it| it.target == target);
-        let may_add = self.deployed_mount(mount).is_none() || self.deployed_sent(&source).is_some();
-        is_separable && (has_it || may_add)
-    }
-
-    /// Returns a writable path that some service sees only through a read-only parent. A copy would hide its data.
-    fn shown_data(&self, parent: &str) -> Option<String> {
-        let shows = |mount: &ProjectMount, rest: &str| {
-            let (outer, target) = (&mount.mount.target, child(&mount.mount.target, rest));
-            let mut others = mounts_of(&mount.service).iter().filter(|it| below(outer, &it.target).is_none());
-            mount.path.value == parent
-                && !others.any(|it| below(&target, &it.target).is_some())
-                && !self.binds_child(mount, rest)
-        };
-        let mut children = separate_children(self, parent).into_iter().map(|(rest, _)| rest);
-        children.find(|rest| self.mounts.iter().any(|it| shows(it, rest))).map(|rest| child(parent, rest))
     }
 }

@@ -115,7 +115,8 @@ impl Fixture {
         let mounts = find(&spec, &project, &checkout.directory);
         let (deployed, cluster) = (self.deployed.clone(), self.cluster.clone());
         let tracked = self.tracked.map(|files| files.iter().map(std::path::PathBuf::from).collect());
-        let survey = Survey {
+        let mut survey = Survey {
+            unsendable: Default::default(),
             stack: "shop".into(),
             checkout,
             tracked,
@@ -125,6 +126,7 @@ impl Fixture {
             cluster,
             deployer: self.deployer,
         };
+        survey.find_unsendable(10_000);
         let mut plan = Plan::new(&survey, &mut spec, 10_000);
         for check in std::mem::take(&mut plan.checks) {
             plan.resolve(&survey, &check, &self.cluster, self.overwrite);
@@ -163,12 +165,58 @@ fn only_changed_contents_or_modes_change_a_sent_file() {
 }
 
 #[test]
-fn a_source_on_a_node_is_bound_unless_the_service_must_also_run_elsewhere() {
-    let mut fixture = Fixture::new();
-    let site = fixture.provide("site");
-    assert_eq!(fixture.source(READ_ONLY), site);
-    fixture.deployed.clear();
-    assert_eq!(fixture.source(&format!("{READ_ONLY}, deploy: {{mode: global}}")), "");
+fn a_writable_source_on_a_node_is_bound_unless_the_service_must_also_run_elsewhere() {
+    for (mode, is_bound) in [("replicated", true), ("global", false)] {
+        let mut fixture = Fixture::new();
+        let site = fixture.provide("site");
+        assert_eq!(fixture.source(&format!("{WRITABLE}, deploy: {{mode: {mode}}}")) == site, is_bound);
+    }
+}
+
+#[test]
+fn a_read_only_source_on_a_node_is_a_copy_unless_it_is_too_large_or_written_by_others() {
+    type Edit = fn(&mut Fixture);
+    let cases: [(Edit, bool); 5] = [
+        (|_| (), false),
+        (|fixture| _ = fixture.deploy_as_binds(READ_ONLY), false),
+        (|fixture| fs::write(fixture.path("site/page"), [0; 10_001]).unwrap(), true),
+        (|fixture| fixture.cluster.written_paths = vec![fixture.path("site/certs")], true),
+        (|fixture| fs::remove_file(fixture.path("site/page")).unwrap(), true),
+    ];
+    for (index, (edit, is_live)) in cases.into_iter().enumerate() {
+        let mut fixture = Fixture::in_git();
+        let site = fixture.provide("site");
+        edit(&mut fixture);
+        let (mounts, plan) = fixture.deploy(READ_ONLY);
+        assert_eq!((mounts[0].source == site, plan.report.has_errors()), (is_live, false), "case {index}");
+    }
+}
+
+#[test]
+fn a_second_stack_from_one_directory_gets_a_volume_with_only_the_tracked_files() {
+    let second = |keys: &str| {
+        let mut fixture = Fixture::in_git();
+        fs::write(fixture.path("site/db"), "production").unwrap();
+        let site = fixture.provide("site");
+        fixture.cluster.foreign_paths.insert(site, "production".into());
+        fixture.deploy(keys)
+    };
+    let (mounts, plan) = second(WRITABLE);
+    let sent = String::from_iter(plan.archives.iter().map(|(_, it)| String::from_utf8_lossy(&it.bytes)));
+    assert_eq!(mounts[0].source, volume_name("shop", "./site"));
+    assert!(sent.contains("page") && !sent.contains("production"));
+    assert_eq!(second(&format!("{WRITABLE}, labels: [shoal.shared=true]")).0[0].kind(), Kind::Bind);
+}
+
+#[test]
+fn an_edit_that_cannot_reach_the_checkout_on_a_node_fails() {
+    let mut fixture = Fixture::in_git();
+    fixture.provide("site");
+    fixture.deploy(WRITABLE);
+    fixture.dir = checkout();
+    assert!(!fixture.deploy(WRITABLE).1.report.has_errors());
+    fs::write(fixture.path("site/page"), "two").unwrap();
+    assert!(fixture.deploy(WRITABLE).1.report.errors()[0].to_string().contains("does not reach"));
 }
 
 #[test]
@@ -194,16 +242,12 @@ fn data_keeps_its_location_after_a_removal_from_another_checkout_and_read_only()
 }
 
 #[test]
-fn a_bind_from_before_the_upgrade_stays() {
-    for keys in [READ_ONLY, WRITABLE] {
-        let mut fixture = Fixture::new();
-        let before = fixture.deploy_as_binds(keys);
-        let (after, plan) = fixture.deploy(keys);
-        assert_eq!((&after, after[0].kind()), (&before, Kind::Bind));
-        // Only a read-only path is sent for the nodes that lack it.
-        assert_eq!(plan.sent.contains_key(&before[0].source), keys == READ_ONLY);
-        assert_eq!(warns(&plan, "missing or empty on every node"), keys == WRITABLE);
-    }
+fn a_writable_bind_from_before_the_upgrade_stays() {
+    let mut fixture = Fixture::new();
+    let before = fixture.deploy_as_binds(WRITABLE);
+    let (after, plan) = fixture.deploy(WRITABLE);
+    assert_eq!((&after, after[0].kind()), (&before, Kind::Bind));
+    assert!(warns(&plan, "missing or empty on every node"));
 }
 
 #[test]
@@ -228,7 +272,9 @@ fn a_writable_path_is_not_updated_until_the_node_with_its_volume_responds() {
     fs::write(fixture.path("site/page"), "two").unwrap();
     let (after, plan) = fixture.deploy(WRITABLE);
     assert_eq!((&after, plan.archives.len()), (&before, 0));
-    assert!(warns(&plan, "./site is not updated, because node b may have its volume"));
+    assert!(
+        plan.report.errors()[0].to_string().contains("./site cannot be updated, because node b may have")
+    );
     let copy = ProjectVolume { digest: first.archives[0].1.digest.to_string(), has_data: false };
     fixture.node().volumes.insert(before[0].source.clone(), copy);
     assert_ne!(fixture.deploy(WRITABLE).0, before);
@@ -288,30 +334,15 @@ fn missing_and_oversized_sources_are_reported() {
 }
 
 #[test]
-fn a_bind_mount_is_sent_without_a_change_to_its_tasks() {
-    for keys in [READ_ONLY, WRITABLE] {
-        let mut fixture = Fixture::in_git();
-        let site = fixture.provide("site");
-        let (before, first) = (fixture.deploy(keys).0, fixture.sent(&site));
-        assert_eq!(Vec::from_iter(first.live_nodes.clone()), ["a"]);
-        assert!(fixture.deploy(keys).1.archives.is_empty() && fixture.sent(&site) == first);
-        fs::write(fixture.path("site/page"), "two").unwrap();
-        assert_eq!(fixture.deploy(keys).0, before);
-        assert_ne!(fixture.sent(&site).digest, first.digest);
-    }
-}
-
-#[test]
-fn an_oversized_bind_mount_fails_only_if_a_task_uses_its_copy() {
-    for node in [0, 1] {
-        let mut fixture = Fixture::in_git();
-        fixture.provide("site");
-        fixture.deploy(READ_ONLY);
-        fixture.cluster.nodes[node].running.push("shop_web".into());
-        fs::write(fixture.path("site/page"), [0; 10_001]).unwrap();
-        let plan = fixture.deploy(READ_ONLY).1;
-        assert_eq!((warns(&plan, "ties its tasks"), plan.report.has_errors()), (node == 0, node == 1));
-    }
+fn the_tracked_files_of_a_bind_mount_are_sent_without_a_change_to_its_tasks() {
+    let (mut fixture, keys) = (Fixture::in_git(), WRITABLE);
+    let site = fixture.provide("site");
+    let (before, first) = (fixture.deploy(keys).0, fixture.sent(&site));
+    assert_eq!(Vec::from_iter(first.live_nodes.clone()), ["a"]);
+    assert!(fixture.deploy(keys).1.archives.is_empty() && fixture.sent(&site) == first);
+    fs::write(fixture.path("site/page"), "two").unwrap();
+    assert_eq!(fixture.deploy(keys).0, before);
+    assert_ne!(fixture.sent(&site).digest, first.digest);
 }
 
 #[test]
@@ -376,17 +407,11 @@ fn undelivered_files_count_only_for_the_current_archive_on_a_node_that_runs_the_
 }
 
 #[test]
-fn a_bound_parent_of_a_writable_path_is_sent_unless_that_would_replace_tasks() {
-    for (target, is_new, count, is_sent) in
-        [("/site", true, 3, true), ("/site", false, 2, false), ("/app/site", false, 2, true)]
-    {
-        let (mut fixture, keys) = (Fixture::in_git(), format!("volumes: ['.:/app:ro', './site:{target}']"));
-        let (root, site) = (fixture.provide("."), fixture.provide("site"));
-        let before = if is_new { fixture.deploy(&keys).0 } else { fixture.deploy_as_binds(&keys) };
-        assert_eq!((before.len(), &before[count - 1].source), (count, &site));
-        assert_eq!(fixture.deploy(&keys).0, before);
-        assert_eq!(parse(fixture.deployed[0].labels.get(SENT_LABEL)).contains_key(&root), is_sent);
-    }
+fn the_copy_of_a_parent_shows_the_bind_mount_of_a_writable_path() {
+    let mut fixture = Fixture::in_git();
+    let (_, site) = (fixture.provide("."), fixture.provide("site"));
+    let (mounts, _) = fixture.deploy("volumes: ['.:/app:ro', './site:/site']");
+    assert_eq!(Vec::from_iter(mounts.iter().map(|it| it.source.as_str())), ["", &site, &site]);
 }
 
 #[test]
@@ -394,7 +419,7 @@ fn a_run_never_leaves_tracked_files_on_a_nodes_old_checkout() {
     let followed = |keys: &str, tracked, deployer| {
         let mut fixture = Fixture::in_git();
         let old = fixture.provide("site");
-        assert_eq!(fixture.source(keys), old);
+        assert_eq!(fixture.deploy_as_binds(keys)[0].source, old);
         (fixture.dir, fixture.tracked, fixture.deployer) = (checkout(), Some(tracked), deployer);
         let (mounts, plan) = fixture.deploy(keys);
         let errors: String = plan.report.errors().iter().map(ToString::to_string).collect();

@@ -9,6 +9,7 @@
 
 mod checks;
 mod error;
+mod networks;
 
 pub use checks::find_project;
 pub use error::TakeoverError;
@@ -55,6 +56,7 @@ pub struct Takeover {
     pub signals: Signals,
     /// Whether the deployment may have been sent.
     may_be_applied: bool,
+    networks: networks::Released,
 }
 
 /// SIGINT, SIGTERM and SIGHUP.
@@ -113,10 +115,16 @@ impl Takeover {
         }
         checks::pull_images(session, client, spec).await;
         let signals = Signals::catch().map_err(CliError::Signal)?;
-        Ok(Some(Self { stack: read.stack.clone(), plan, signals, may_be_applied: false }))
+        Ok(Some(Self {
+            stack: read.stack.clone(),
+            plan,
+            signals,
+            may_be_applied: false,
+            networks: Default::default(),
+        }))
     }
 
-    /// Stops the containers, dependents first, and copies their anonymous volumes.
+    /// Stops the containers, dependents first, copies their anonymous volumes, and releases their networks.
     pub async fn stop(
         &mut self,
         session: &Session,
@@ -135,6 +143,10 @@ impl Takeover {
         for (copy, original) in &self.plan.copies {
             session.printer.note(&format!("Copying anonymous volume {original} to {copy}"));
             self.signals.guard(volume_transfer::copy(session, original, copy, &self.stack)).await?;
+        }
+        if let Some(spec) = &request.spec {
+            let containers = Vec::from_iter(self.plan.containers.iter().map(|it| it.id.as_str()));
+            self.networks.release(client, spec, &containers).await?;
         }
         // The copies affect placement, and a container may have written its first data while it stopped.
         let data = [self.plan.in_place.as_slice(), self.plan.copied.as_slice()].concat();
@@ -222,7 +234,7 @@ impl Takeover {
             // Another client has deployed it.
             return Err(TakeoverError::Deployed(stack.clone()).into());
         }
-        let mut result = Ok(());
+        let mut result = self.networks.restore(&client).await;
         for container in &self.plan.containers {
             let restored = restore_container(&client, container).await;
             result = result.and(restored);

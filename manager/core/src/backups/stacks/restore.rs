@@ -17,7 +17,7 @@ use crate::{
         restore::{divergence_warning, last_replaced, undone},
         select::is_ready,
         sources,
-        switch::{replaced_name, replaced_prefix},
+        switch::replaced_name,
     },
     queries::backups::is_per_node,
     state::{
@@ -29,7 +29,7 @@ use crate::{
     },
 };
 use proto::{
-    model::{BackupMode, NodeId},
+    model::{BackupMode, NodeId, retired::Retired},
     wire::start_stack_operation_request::Restore,
 };
 
@@ -132,7 +132,7 @@ impl<'a> Planner<'a> {
                 check_node(state, member.node)?;
             }
             let replaced =
-                last_replaced(state, copy).map(|it| (&it.name[replaced_prefix(&copy.name).len()..], it));
+                last_replaced(state, copy).and_then(|it| Some((Retired::parse(&it.name)?.time, it)));
             copies.push((member, copy, replaced));
         }
         let last = copies.iter().filter_map(|(.., replaced)| Some(replaced.as_ref()?.0)).max();

@@ -26,7 +26,9 @@ fn volumes_move_together_without_a_counted_restart_and_the_old_copies_expire() {
         cluster.harness.apply(&record_renamed(&cluster.harness.state, &old, true, now));
     }
     assert_eq!(
-        [now, now + retention::DAY].map(|at| due_retirements(&cluster.harness.state, at).len()),
+        [1, 2]
+            .map(|days| now + retention::DAY * days)
+            .map(|at| due_retirements(&cluster.harness.state, at).len()),
         [0, 2]
     );
     cluster.complete(back);

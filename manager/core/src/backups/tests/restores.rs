@@ -132,6 +132,21 @@ fn an_undo_copies_what_the_last_restore_replaced() {
 }
 
 #[test]
+fn an_undelete_returns_the_volume_and_its_service_to_the_moved_from_copy() {
+    let mut cluster = Cluster::with(db());
+    let undelete = || Kind::Undelete(request::Undelete {});
+    assert_eq!(cluster.start(undelete()), Err(BackupError::NothingRetired(DATA.into())));
+    let moved = cluster.start(move_to("node-2")).unwrap();
+    cluster.complete(moved);
+    let old = cluster.harness.state.backups().retirements[0].clone();
+    cluster.harness.apply(&record_renamed(&cluster.harness.state, &old, true, cluster.harness.now));
+    let started = cluster.start(undelete()).unwrap();
+    assert_eq!(cluster.operation(started).volumes[0].from_volume, Some(old.keep_as));
+    cluster.complete(started);
+    assert_eq!(cluster.runs_on(), Ok(id(1)));
+}
+
+#[test]
 fn a_copy_for_another_stack_may_take_the_name_of_its_removed_volume() {
     let mut cluster = Cluster::with(db());
     cluster.take_snapshot();

@@ -101,7 +101,7 @@ fn retention_thins_a_listing_and_keeps_the_last_three_however_old() {
 #[test]
 fn commands_run_only_in_the_stack_that_owns_the_volume() {
     let mut cluster = Cluster::with(db());
-    cluster.harness.create(service("bank_db").of_stack("bank").volume(DATA));
+    cluster.harness.create_unchecked(service("bank_db").of_stack("bank").volume(DATA));
     cluster.harness.settle();
     let task_of = |service: &str| {
         let policy =

@@ -57,7 +57,7 @@ fn groups_merge_when_their_volumes_are_mounted_together() {
     cluster.settle();
     cluster.set("logs", true).unwrap();
     assert_eq!(cluster.harness.state.backups().replication.groups.len(), 2);
-    cluster.harness.create(service("both").volume(DATA).volume("logs"));
+    cluster.harness.create_unchecked(service("both").volume(DATA).volume("logs"));
     cluster.settle();
     assert_eq!((cluster.group().unwrap().volumes.len(), cluster.listed().state()), (2, Health::InSync));
 }

@@ -112,6 +112,23 @@ fn a_drain_switches_over_and_the_drained_standby_is_replaced_later() {
 }
 
 #[test]
+fn a_task_runs_on_its_drained_primary_until_the_standby_can_take_over() {
+    for stops_first in [false, true] {
+        let mut cluster = Cluster::replicated(db());
+        cluster.harness.drain(id(1));
+        if stops_first {
+            assert!(cluster.step() && cluster.group().unwrap().is_switching);
+        }
+        cluster.harness.offline.insert(id(2));
+        cluster.harness.run_for(MINUTE);
+        cluster.settle();
+        assert_eq!(cluster.runs_on(), Some(1), "{stops_first}");
+        cluster.recover(2);
+        assert_eq!(cluster.runs_on(), Some(2));
+    }
+}
+
+#[test]
 fn a_removed_primary_is_replaced() {
     let mut cluster = Cluster::replicated(db());
     cluster.harness.offline.insert(id(1));

@@ -351,10 +351,10 @@ fn a_task_goes_where_the_plugin_of_its_volume_is() {
     harness.edit_node(NodeId::from_bits(2), |node| {
         node.description.as_mut().unwrap().volume_plugins.insert("netapp".into());
     });
-    let of = |plugin: &str| {
-        let plugin = VolumePlugin { name: plugin.into(), options: BTreeMap::new() };
+    let of = |name: &str| {
+        let plugin = VolumePlugin { name: name.into(), options: BTreeMap::new() };
         let options = VolumeOptions { plugin: Some(plugin), ..Default::default() };
-        MountKind::Volume { name: Some("data".into()), options }
+        MountKind::Volume { name: Some(name.into()), options }
     };
     let web = service("web").replicas(2).mount(of("netapp"));
     assert_eq!(placed(&mut harness, web), BTreeMap::from([(2, 2)]));

@@ -2,11 +2,11 @@
 
 use super::volume_binding::{is_of_one_slot, is_of_one_task, kept, shown};
 use crate::state::{State, levels::STORAGE_LEVEL};
-use proto::model::docker_data;
 use proto::model::{
-    Mount, MountKind, Name, ServiceMode, ServiceSpec, SlotKey, Template, host_path::normalize,
-    mount_options::ANYWHERE_LABEL,
+    Mount, MountKind, Name, ServiceMode, ServiceSpec, SlotKey, Template, docker_data, host_path::normalize,
+    mount_options::ANYWHERE_LABEL, writers::is_system_path,
 };
+
 use std::{collections::BTreeSet, path::Path};
 
 pub use proto::model::host_path::is_host_path;
@@ -56,6 +56,11 @@ impl<'a> Claim<'a> {
             }
             _ => kept(mount).map(|source| Claim { source, binds: true, creates: true, is_device: false }),
         }
+    }
+
+    /// Returns whether it is a path of the host that holds no application data, such as `/tmp` or one in `/run`.
+    pub fn is_system(self) -> bool {
+        is_system_path(Path::new(self.source))
     }
 
     /// Returns whether it names a directory of the host, by its path or as a device.
@@ -129,6 +134,14 @@ pub fn host_paths(spec: &ServiceSpec) -> BTreeSet<String> {
         );
     }
     paths
+}
+
+/// Returns the volumes of a spec that bind host directories, with those directories.
+pub fn bound_directories(spec: &ServiceSpec) -> impl Iterator<Item = (&str, String)> {
+    named_sources(spec).filter_map(|(name, mount)| match &mount.kind {
+        MountKind::Volume { options, .. } => Some((name, normalize(options.host_directory()?))),
+        MountKind::Bind { .. } | MountKind::Tmpfs { .. } => None,
+    })
 }
 
 /// Returns whether a spec mounts a named volume or a host path.

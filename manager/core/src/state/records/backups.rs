@@ -201,7 +201,7 @@ pub struct Retirement {
     pub owner: Owner,
     /// Its new name.
     pub keep_as: String,
-    /// Whether it is removed a day after it was renamed, because the same data is on another node.
+    /// Whether the leader removes it after the retention period, because the same data is on another node. Its node expires the others.
     pub expires: bool,
     /// When it was renamed. Until then, no task is assigned to it.
     pub renamed_at: Option<Timestamp>,

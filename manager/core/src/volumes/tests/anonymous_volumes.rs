@@ -4,7 +4,7 @@ use super::*;
 use crate::testing::stack;
 use proto::model::{
     Node, RolloutOrder, SlotKey, VolumeOptions,
-    anonymous_volumes::{ADOPTED_LABEL, FROM_IMAGE, KEPT_LABEL, in_first_slot, source},
+    anonymous_volumes::{ADOPTED_LABEL, FROM_IMAGE, INHERITED_LABEL, KEPT_LABEL, in_first_slot, source},
 };
 
 fn site(labels: &[&str]) -> ServiceBuilder {
@@ -92,6 +92,23 @@ fn a_written_volume_holds_its_task_when_its_node_fails_whether_or_not_it_was_ado
         let (mut harness, site, home) = running(labels, Contents::Data);
         harness.retire(home);
         assert_eq!(harness.nodes_of(site), [0], "{labels:?}");
+    }
+}
+
+#[test]
+fn only_the_slot_of_an_otherwise_stateless_replica_leaves_a_dead_node_and_its_copy_is_retired() {
+    for (site, moves) in [
+        (site(&[KEPT_LABEL]).replicas(2), true),
+        (site(&[KEPT_LABEL]), false),
+        (site(&[KEPT_LABEL]).replicas(2).volume("rows-{{.Task.Slot}}"), false),
+        (site(&[KEPT_LABEL, INHERITED_LABEL]).replicas(2), false),
+    ] {
+        let mut harness = cluster();
+        let site = harness.start(site);
+        harness.offline.insert(id(1));
+        harness.run_for(std::time::Duration::from_secs(120));
+        assert_eq!(!harness.nodes_of(site).contains(&0), moves);
+        assert_eq!(harness.state.backups().is_retiring(&volume_name(), id(1)), moves);
     }
 }
 

@@ -47,21 +47,12 @@ fn a_task_waits_for_a_directory_that_was_created_for_it() {
 }
 
 #[test]
-fn a_stack_fails_over_together_to_a_provided_directory_with_contents() {
+fn a_task_never_moves_to_another_directory_with_the_same_path() {
     let mut harness = cluster();
-    harness.observe(1, [found(PATH, Contents::Data)]);
-    harness.observe(2, [found(PATH, Contents::Empty)]);
-    let [web, worker] =
-        ["web", "worker"].map(|name| harness.start(service(name).of_stack("shop").mount(directory())));
-    harness.scale(worker, 0);
-    harness.evacuate(1);
-    assert_eq!(harness.nodes_of(web), [0]);
-    harness.observe(3, [found(PATH, Contents::Data)]);
-    harness.edit_node(id(1), |node| node.spec.availability = Availability::Active);
-    harness.scale(worker, 1);
-    harness.settle();
-    assert_eq!([harness.nodes_of(web), harness.nodes_of(worker)].concat(), [3, 3]);
-    assert!(harness.warnings().starts_with("host path /srv/data exists on several nodes"));
+    (1..=2).for_each(|node| harness.observe(node, [found(PATH, Contents::Data)]));
+    let db = harness.start(service("db").mount(directory()));
+    harness.retire(1);
+    assert_eq!(harness.nodes_of(db), [0]);
 }
 
 #[test]
@@ -78,7 +69,9 @@ fn a_network_file_system_holds_no_task_but_a_bare_mount_point_gets_none() {
 
 #[test]
 fn opted_out_and_system_paths_hold_no_task() {
-    for (source, anywhere) in [(PATH, true), ("/etc/localtime", false), ("/dev/shm", false)] {
+    for (source, anywhere) in
+        [(PATH, true), ("/etc/localtime", false), ("/dev/shm", false), ("/tmp", false), ("/run/app", false)]
+    {
         let mut harness = cluster();
         let options = BindOptions { anywhere, ..Default::default() };
         let web = harness.start(service("web").mount(MountKind::Bind { source: source.into(), options }));
@@ -103,16 +96,6 @@ fn spread_replicas_avoid_a_mount_point_with_stray_files() {
     }
     let web = harness.start(service("web").mount(directory()).replicas(2).max_per_node(1));
     assert_eq!(harness.nodes_of(web), [2, 3]);
-}
-
-#[test]
-fn no_task_fails_over_to_a_directory_that_was_replaced() {
-    let mut harness = cluster();
-    (1..=2).for_each(|node| harness.observe(node, [found(PATH, Contents::Data)]));
-    harness.apply(&adopt(&harness.state, PATH, id(2), None).unwrap());
-    let db = harness.start(service("db").mount(directory()));
-    harness.evacuate(2);
-    assert_eq!(harness.nodes_of(db), [0]);
 }
 
 #[test]

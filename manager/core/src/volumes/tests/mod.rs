@@ -1,6 +1,8 @@
 //! Placement by data, on a cluster of three nodes.
 
+mod admission;
 mod anonymous_volumes;
+mod departure;
 mod host_paths;
 mod named;
 mod records;
@@ -9,7 +11,7 @@ mod removal;
 use super::*;
 use crate::{
     requests::data,
-    state::records::volumes::Contents,
+    state::{Change, records::volumes::Contents},
     testing::{ServiceBuilder, TestHarness, node, service},
 };
 use proto::model::{Availability, BindOptions, MountKind, NodeId, ServiceId, Timestamp};
@@ -24,6 +26,11 @@ fn cluster() -> TestHarness {
 
 fn id(node: u128) -> NodeId {
     NodeId::from_bits(node)
+}
+
+/// Returns a service of the stack `shop`.
+fn member(name: &str) -> ServiceBuilder {
+    service(name).of_stack("shop")
 }
 
 fn found(name: &str, contents: Contents) -> Observation {
@@ -62,6 +69,39 @@ impl TestHarness {
         let service = self.create(service);
         self.settle();
         service
+    }
+
+    /// Starts a service whose replicas use one copy on each of the first nodes, as 0.4 placed them.
+    fn start_per_node(&mut self, service: ServiceBuilder, nodes: u32) -> ServiceId {
+        let service = self.create_unchecked(service.replicas(nodes));
+        self.assign_from(service, 1);
+        self.settle();
+        service
+    }
+
+    /// Assigns a service's tasks to consecutive nodes, whatever they mount.
+    fn assign_from(&mut self, service: ServiceId, first: u128) {
+        self.fill_slots();
+        for (task, node) in self.live(service).into_iter().zip(first..) {
+            self.change(Change::AssignTask {
+                task: task.id,
+                node: id(node),
+                at: self.now,
+                addresses: Vec::new(),
+                generic: Default::default(),
+            });
+        }
+    }
+
+    /// Returns why a service cannot be created.
+    fn rejection(&self, service: ServiceBuilder) -> Option<String> {
+        let created = crate::requests::service::create(
+            &self.state,
+            ServiceId::from_bits(999),
+            service.build(),
+            self.now,
+        );
+        created.err().map(|error| error.to_string())
     }
 
     /// Returns the node of each live task, or 0 if it waits.

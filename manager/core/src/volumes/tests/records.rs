@@ -49,17 +49,15 @@ fn an_upgrade_records_split_volumes_and_host_paths_and_moves_no_task() {
         service("worker").volume("data").constraint("node.hostname!=node-1"),
         service("db").mount(directory()),
     ];
-    let services = services.map(|service| harness.start(service));
+    let services = services.map(|service| harness.create_unchecked(service));
+    (1..).zip(services).for_each(|(node, service)| harness.assign_from(service, node));
+    harness.settle();
     assert_eq!(harness.state.volumes().count(), 0);
     let before = services.map(|service| harness.live(service));
     harness.edit_cluster(|cluster| cluster.feature_level = PREVIOUS_LEVEL);
     harness.settle();
     assert_eq!(services.map(|service| harness.live(service)), before);
-    assert!(
-        harness
-            .warnings()
-            .starts_with("volume data has a separate copy on each of the nodes node-1, node-2,")
-    );
+    assert_eq!(per_node_copies(&harness.state), [("data", id(1)), ("data", id(2))].into());
     assert_eq!(harness.state.volume("data", id(1)).unwrap().owner, Owner::Ambiguous);
     assert!(harness.state.volumes_named("data").all(|copy| copy.is_declared_external));
     harness.fail_one(services[1]);

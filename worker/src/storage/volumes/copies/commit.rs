@@ -15,7 +15,8 @@ use super::{
 };
 use crate::storage::volumes::{
     DATA, PROJECT, REMOVING, Volumes, host_directories::directory_name, import_mark::ImportMark, link, local,
-    locked, put_back, record::Record, removal_mark, remove_copies, report::is_missing, standalone_mark,
+    locked, put_back, record::Record, removal_mark, remove_copies, report::is_missing, retired,
+    standalone_mark,
 };
 use proto::{
     error_chain::Chain,
@@ -222,6 +223,7 @@ impl VolumeCopies {
             return Err(exists);
         }
         initialize(&dir, labels_with_owner(from).map_err(disk_error(from))?).map_err(failed)?;
+        retired::mark(&dir, name).map_err(failed)?;
         if standalone_mark::is_set(from) {
             standalone_mark::set(&dir).map_err(failed)?;
         }

@@ -29,7 +29,7 @@ pub(super) use commit::{clear, initialize};
 pub use error::VolumeStepError;
 
 use super::{
-    CAPTURE, DATA, Volumes,
+    CAPTURE, DATA, Volumes, disk_mark,
     host_directories::{HIDDEN_PREFIX, MOVED_FROM_LABEL},
     import_mark::ImportMark,
     link, named,
@@ -98,8 +98,9 @@ impl VolumeCopies {
 
     /// Returns the directory to copy a local volume from, with symlinks resolved.
     pub fn data(&self, name: &str) -> Result<PathBuf> {
-        let path = self.locate(name)?;
+        let (path, dir) = (self.locate(name)?, self.dir(name)?);
         // Snapshots of a bare mount point would evict the good ones.
+        disk_mark::check(&dir).map_err(disk_error(&dir))?;
         self.volumes.check_directory(name).map_err(|error| VolumeStepError::Directory(error.into()))?;
         if !path.is_file() {
             return Ok(path);
@@ -195,7 +196,7 @@ pub(super) fn create_dir(dir: &Path, mode: u32) -> Result<()> {
 }
 
 /// Returns the names in a directory; none if it is unreadable.
-fn entries(dir: &Path) -> Vec<String> {
+pub(super) fn entries(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
 }

@@ -26,6 +26,12 @@ impl Volumes {
     pub(super) fn staging_root(&self) -> PathBuf {
         self.named.join(STAGING)
     }
+
+    /// Returns whether an operation has a volume's data in its staging directory.
+    pub(in crate::storage::volumes) fn is_staging(&self) -> bool {
+        let root = self.staging_root();
+        entries(&root).iter().any(|operation| !entries(&root.join(operation)).is_empty())
+    }
 }
 
 impl VolumeCopies {

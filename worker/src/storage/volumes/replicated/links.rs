@@ -9,7 +9,7 @@ use crate::storage::volumes::{
     record::Record,
     removal_mark, remove_copies, standalone_mark, unwritten,
 };
-use proto::model::{Timestamp, host_path::is_host_path, volume_backup::kept_name};
+use proto::model::{Timestamp, host_path::is_host_path, retired::Reason};
 use replication_core::messages::Location;
 use std::{
     fs::{self, File, TryLockError},
@@ -107,7 +107,7 @@ impl Store {
                 Some(_) | None => {}
             }
         }
-        let kept_as = kept_name(name, "replaced", Timestamp(jiff::Timestamp::now().as_millisecond()));
+        let kept_as = Reason::Diverged.name(name, Timestamp(jiff::Timestamp::now().as_millisecond()));
         // A container that runs on the old directory follows the rename, and must not prevent a failover.
         if self.copies.retire(name, &kept_as, &|| Ok(()))? {
             warn!(volume = name, kept_as, "local volume replaced by the replicated one");

@@ -205,7 +205,7 @@ fn a_failover_carries_the_labels_and_keeps_a_local_volume_of_that_name() {
     new.is_linked = false;
     assert_eq!(new.step(Inside).location, Some(Device));
     let listed = NamedVolumes::new(new.dir.path()).list().unwrap();
-    assert!(listed[1].name.starts_with("db.replaced-"));
+    assert!(listed[1].name.starts_with("db.diverged-"));
     for (volume, rows) in listed.iter().zip(["current", "local"]) {
         assert_eq!(fs::read_to_string(volume.data.join("rows")).unwrap(), rows);
         assert_eq!(volume.labels["rows"], rows);

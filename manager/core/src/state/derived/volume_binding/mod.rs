@@ -9,15 +9,15 @@
 //!   made by hand on each node to show the same server;
 //! - global services, whose tasks have their nodes anyway.
 //!
-//! Two tasks of a slot don't write to the same volume either, unless a person says that they may ([`SHARED_LABEL`]): the old one
-//! is stopped first, whatever the service's order. Two databases on the same files ruin them, and don't notice each other from
-//! containers of their own. Where the managers can't wait for it, as its node was away or it does not end, the node does.
+//! Two tasks of a slot never write to the same volume or host path, unless it has [`SHARED_LABEL`]: the old one stops first, whatever
+//! the service's order. If the managers cannot wait for it, because its node was down or it does not exit, the node does.
 //!
 //! [`ANYWHERE_LABEL`]: proto::model::mount_options::ANYWHERE_LABEL
 //! [`SHARED_LABEL`]: proto::model::mount_options::SHARED_LABEL
 
 use proto::model::{
-    Mount, MountKind, Name, SlotKey, TaskSpec, Template, TemplateField, mount_options::ANYWHERE_LABEL,
+    Mount, MountKind, Name, ServiceSpec, SlotKey, TaskSpec, Template, TemplateField,
+    mount_options::ANYWHERE_LABEL, writers::single_writer_source,
 };
 
 /// The volumes that a task has to find again, by their names as the spec has them.
@@ -41,11 +41,6 @@ pub(crate) fn kept(mount: &Mount) -> Option<&str> {
     (!options.is_elsewhere() && !options.says(ANYWHERE_LABEL) && !is_of_one_task(name)).then_some(name)
 }
 
-/// Whether only one task at a time may have a volume, since it writes to it.
-pub(crate) fn is_exclusive(spec: &TaskSpec, volume: &str) -> bool {
-    spec.container.mounts.iter().any(|mount| mount.exclusive_volume() == Some(volume))
-}
-
 /// What a task writes to and the next one of its slot may find as well, wherever that is.
 pub(crate) fn written(mount: &Mount) -> Option<&str> {
     let name = match &mount.kind {
@@ -56,9 +51,11 @@ pub(crate) fn written(mount: &Mount) -> Option<&str> {
     name.filter(|name| !is_of_one_task(name))
 }
 
-/// A volume for which each task of a slot has to wait until the one before has ended; `None` if there is none.
-pub(crate) fn handed_over(spec: &TaskSpec) -> Option<&str> {
-    kept_volumes(spec).find(|volume| is_exclusive(spec, volume))
+/// Returns the volumes and host paths that a task must stop writing to before its replacement starts.
+pub(crate) fn single_writer_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
+    let sources =
+        spec.task.container.mounts.iter().filter_map(|it| single_writer_source(it, spec.shares_data()));
+    sources.filter(|source| !is_of_one_task(source))
 }
 
 /// Whether each task has a volume or folder of another name.

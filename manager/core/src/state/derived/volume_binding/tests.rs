@@ -211,8 +211,8 @@ fn a_service_that_is_removed_and_created_again_finds_its_data() {
     let (mut harness, db, home) = harness(service("db").volume("data"));
     harness.remove(db);
     harness.settle();
-    let other = harness.create(service("other").volume("data"));
-    let again = harness.create(service("db").volume("data"));
+    let other = harness.create(service("other").of_stack("shop").volume("data"));
+    let again = harness.create(service("db").of_stack("shop").volume("data"));
     harness.settle();
     assert_eq!(place(&harness, again), home);
     assert_eq!(place(&harness, other), home);
@@ -254,7 +254,7 @@ fn services_that_are_gone_leave_no_more_than_so_much_behind() {
     harness.settle();
     let slots = |state: &State, name: &str| state.slots_with_data(&name.parse().unwrap()).len();
     for name in ["a", "b", "c"] {
-        let gone = harness.create(service(name).volume("data").replicas(600));
+        let gone = harness.create(service(name).volume(name).replicas(600));
         harness.settle();
         harness.remove(gone);
         harness.settle();
