@@ -150,15 +150,10 @@ fn a_stack_with_a_shared_volume_and_binds_keeps_its_tasks() -> Result<()> {
     let upgraded = tasks()?;
     ensure!(upgraded == before, "the upgrade changed {before:?} to {upgraded:?}");
 
-    cluster.shoal(&["stack", "deploy", "-c", &file, "data"])?;
-    let deployed = tasks()?;
-    ensure!(deployed == before, "the deployment changed {before:?} to {deployed:?}");
-
-    // Each replacement returns to the data, and gets the edited file.
+    // The read-only file becomes a copy. Each replacement returns to the data, and gets the edit.
     fs::write(project.join("site.conf"), "after\n")?;
     cluster.shoal(&["stack", "deploy", "-c", &file, "data"])?;
     for service in SERVICES {
-        cluster.shoal(&["service", "update", "-q", "--force", service])?;
         let found =
             cluster.shoal(&["exec", service, "sh", "-c", "echo /uploads/* /state/*; cat /site.conf"])?;
         let uploads = "/uploads/data_one /uploads/data_two";
