@@ -5,6 +5,7 @@ pub(crate) mod status;
 
 use crate::tools::{cannot, command, output, run};
 use replication_core::{group::GroupId, pair::Uuids};
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use serde::{Deserialize, Serialize};
 use std::{
     fs, io,
@@ -197,10 +198,13 @@ struct Loop(String);
 
 impl Loop {
     fn open(file: &Path) -> io::Result<Self> {
+        // With larger sectors, losetup would succeed, and Linux 6.1 would then fail each smaller request.
+        let alignment = statx(CWD, file, AtFlags::empty(), StatxFlags::DIOALIGN)?.stx_dio_offset_align;
         let open = |option| {
             output(command("losetup --find --show --nooverlap --sector-size 512").arg(option).arg(file))
         };
-        open("--direct-io=on").or_else(|_| open("--direct-io=off")).map(Self)
+        let direct = if alignment <= 512 { open("--direct-io=on").ok() } else { None };
+        direct.map_or_else(|| open("--direct-io=off"), Ok).map(Self)
     }
 }
 
