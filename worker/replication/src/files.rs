@@ -7,7 +7,10 @@ use crate::{
 use nix::{
     errno::Errno,
     fcntl::{FallocateFlags, fallocate},
-    sys::statvfs::fstatvfs,
+    sys::{
+        statfs::{BTRFS_SUPER_MAGIC, fstatfs},
+        statvfs::fstatvfs,
+    },
 };
 use proto::model::NodeId;
 use replication_core::{
@@ -189,8 +192,13 @@ fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     file.sync_all()
 }
 
+/// Creates an empty file that is overwritten in place. Btrfs would otherwise need new space for each write, despite the allocation.
 fn create_private(path: &Path) -> io::Result<File> {
-    File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
+    let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    if fstatfs(&file)?.filesystem_type() == BTRFS_SUPER_MAGIC {
+        ioctl_setflags(&file, ioctl_getflags(&file)? | IFlags::NOCOW)?;
+    }
+    Ok(file)
 }
 
 fn sync(path: &Path) -> io::Result<()> {
