@@ -28,6 +28,9 @@ class Disk:
         self.failing = False
         # While this is locked, no request completes.
         self.stall = threading.Lock()
+        # While this is set, the next flush sets `is_flushing`, and lasts until the power is cut.
+        self.holds_flush = False
+        self.is_flushing = threading.Event()
         # The total over all power cuts.
         self.dropped_writes = 0
         self._undo_log = []
@@ -36,6 +39,7 @@ class Disk:
     def connect(self):
         """Returns the socket for QEMU. Closing it cuts the disk's power."""
         ours, theirs = socket.socketpair()
+        self.is_flushing.clear()
         self._server = threading.Thread(target=self._run, args=(ours,), daemon=True)
         self._server.start()
         return theirs
@@ -62,6 +66,12 @@ class Disk:
             with self.stall:
                 error, data = 0, b""
             if command == DISCONNECT:
+                return
+            if command == FLUSH and self.holds_flush:
+                self.holds_flush = False
+                self.is_flushing.set()
+                while connection.recv(65536):
+                    pass
                 return
             if self.failing:
                 error = errno.EIO

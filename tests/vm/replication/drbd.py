@@ -2,7 +2,6 @@
 
 import contextlib
 
-from ext4 import debugfs
 from guest import DATA
 
 MOUNT = "/mnt"
@@ -133,11 +132,7 @@ class Replica:
         return int(self.guest.sh("drbdsetup get-gi 0").split(":")[0], 16) | 1
 
     def export_image(self):
-        """Copies the idle image to the host, and returns its path. Reading it in the guest would be slow."""
-        copy = self.guest.disk.path.with_suffix(".image")
-        # Freezing empties the journal, which debugfs ignores.
-        self.guest.sh(f"fsfreeze --freeze {DATA}; fsfreeze --unfreeze {DATA}")
-        debugfs(self.guest.disk.path, f"dump {IMAGE.removeprefix(DATA)} {copy}")
+        copy = self.guest.export(IMAGE)
         assert copy.stat().st_size == IMAGE_BYTES
         return copy
 

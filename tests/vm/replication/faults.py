@@ -5,7 +5,8 @@ import time
 
 from cluster import GROUPS
 from drbd import repeated_fsync
-from guest import DATA, eventually
+from ext4 import differences
+from guest import DATA, TIMEOUT, concurrently, eventually
 from load import Load
 
 VOLUME = "ledger_data"
@@ -70,6 +71,16 @@ class Database:
         lost = acknowledged - set(map(int, output[3:]))
         assert not lost, f"lost rows: {lost}"
 
+    def compare_copies(self):
+        mount = self.primary.sh(f"findmnt -no TARGET --target {DATA}/volumes/{VOLUME}/_data")
+        image = mount.removesuffix("mnt") + "image"
+        self.primary.sh(f"fsfreeze --freeze {mount}")
+        copies = concurrently(lambda: self.primary.export(image), lambda: self.standby.export(image))
+        self.primary.sh(f"fsfreeze --unfreeze {mount}")
+        assert copies[0].stat().st_size > 0, f"{image} was not exported"
+        different = differences(*copies)
+        assert not different, f"the copies differ in these blocks: {different}"
+
     def check_problem(self, text):
         assert text in self.shoal("status", status=1)
 
@@ -100,6 +111,20 @@ def the_standby_loses_power(db):
         db.load.wait_for_writes()
     db.cluster.wait_for_state(VOLUME, "degraded")
     eventually(check_degradation_is_reported, db)
+    db.cluster.power_on(db.standby)
+
+
+def the_standby_loses_power_during_a_flush(db):
+    """DRBD has acknowledged the barrier by then, so the primary never sends those blocks again."""
+    probe = f"{DATA}/volumes/{VOLUME}/_data/blocks"
+    db.primary.sh(f"dd if=/dev/urandom of={probe} bs=4k count=20000 oflag=dsync &>/dev/null &")
+    db.primary.wait(f"test $(stat --format %s {probe}) -gt 100000")
+    db.standby.disk.holds_flush = True
+    assert db.standby.disk.is_flushing.wait(TIMEOUT)
+    # The acknowledgment is still on its way.
+    time.sleep(1)
+    db.cluster.cut_power(db.standby)
+    db.primary.wait("! pkill -x dd")
     db.cluster.power_on(db.standby)
 
 
@@ -370,10 +395,15 @@ def it_is_turned_off_and_on_with_a_power_cut(db):
     db.cluster.power_on(db.primary)
 
 
-SHORT = [the_standby_has_the_project_files, the_primary_loses_power]
+SHORT = [
+    the_standby_has_the_project_files,
+    the_primary_loses_power,
+    the_standby_loses_power_during_a_flush,
+]
 ALL = [
     *SHORT,
     the_standby_loses_power,
+    the_standby_loses_power_during_a_flush,
     a_drain_switches_over,
     the_standby_dies_during_a_drain,
     the_volume_is_moved_to_its_standby,
@@ -409,6 +439,7 @@ def run_scenario(db, scenario):
     scenario(db)
     db.check()
     took, pause = time.monotonic() - start, db.load.longest_pause(start)
+    db.compare_copies()
     print(f"ok, {took:.0f} s; longest pause {pause:.1f} s; {len(db.load.acknowledged)} rows")
 
 

@@ -11,6 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from disk import Disk
+from ext4 import debugfs
 
 # Bridges and their /24 prefixes, in the order of a guest's interfaces. The host is .254 on both.
 NETWORKS = {"lan": "192.0.2", "control": "198.51.100"}
@@ -117,6 +118,14 @@ class Guest:
             self.qemu.wait()
             self.disk.wait_until_off()
             self.qemu = None
+
+    def export(self, path):
+        """Copies an idle file of the data disk to the host. Reading it in the guest would be slow."""
+        copy = self.disk.path.with_suffix(".image")
+        # Freezing empties the journal, which debugfs ignores.
+        self.sh(f"fsfreeze --freeze {DATA}; fsfreeze --unfreeze {DATA}")
+        debugfs(self.disk.path, f"dump {path.removeprefix(DATA)} {copy}")
+        return copy
 
     def link_down(self, inbound=True, outbound=True):
         """Drops the guest's IP packets on the LAN. ARP passes, so that a one-way partition stays one-way."""

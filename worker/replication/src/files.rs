@@ -120,7 +120,8 @@ impl Files {
         sync(&self.image()).and_then(|()| sync(&self.metadata(copy))).map_err(cannot("flush the image"))
     }
 
-    /// Sets whether each write to the image is durable when it completes. A primary's file system relies on that.
+    /// Sets whether each write to the image is durable when it completes. A primary's file system relies on that, and so does
+    /// a standby that is in sync.
     pub fn set_write_through(&self, is_on: bool) -> io::Result<()> {
         let set = |image: File| {
             let mut flags = ioctl_getflags(&image)?;

@@ -91,11 +91,11 @@ pub enum Step {
     Attach,
     /// Remove the resource.
     Down,
-    /// Open the relay, and connect once.
+    /// Open the relay, and connect once. A standby caches writes until its next [`Step::Flush`], so that a sync is fast.
     Connect,
     /// Disconnect by force. Without force, DRBD outdates the standby and lets the primary continue.
     Disconnect,
-    /// Make received writes durable. DRBD acknowledges them before they are.
+    /// Make received writes durable, and each later one when it completes. DRBD acknowledges writes and barriers before it flushes.
     Flush,
     /// Take the primary role by force.
     Promote,

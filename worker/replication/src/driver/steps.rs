@@ -84,17 +84,12 @@ impl Driver {
                 self.upkeep.image_bytes = 0;
                 self.files.create(resource, copy, self.record.group.device_bytes)
             }
-            Step::Attach => {
-                // A sync would wait for the disk at each block. A demotion leaves the attribute, because its disk may hang.
-                self.files.set_write_through(false)?;
-                resource.attach(&image, &metadata)
-            }
+            Step::Attach => resource.attach(&image, &metadata),
             Step::Down => resource.down(),
             Step::Connect => self.connect(replica),
             Step::Disconnect => resource.disconnect(),
             Step::Flush => self.flush(copy),
             Step::Promote => {
-                self.files.set_write_through(true)?;
                 self.flush(copy)?;
                 if replica.device.disk == Disk::Consistent {
                     resource.reattach_unfenced(&image, &metadata)?;
@@ -117,7 +112,10 @@ impl Driver {
 
     fn flush(&self, copy: u64) -> io::Result<()> {
         // A second flush could succeed without the lost writes.
-        self.files.flush(copy).inspect_err(|_| drop(self.resource.detach()))
+        self.files
+            .set_write_through(true)
+            .and_then(|()| self.files.flush(copy))
+            .inspect_err(|_| drop(self.resource.detach()))
     }
 
     fn connect(&mut self, replica: &Replica) -> io::Result<()> {
@@ -129,6 +127,10 @@ impl Driver {
             peer: peer.ok_or_else(|| io::Error::other("the group has no other member"))?.node,
             peer_addr: self.peer_addr.clone(),
         };
+        if !replica.device.is_primary {
+            // A sync would wait for the disk at each block.
+            self.files.set_write_through(false)?;
+        }
         self.resource.connect().inspect_err(|error| {
             self.link.error = Some(error.to_string());
             self.link.retry_at = Instant::now() + self.link.backoff.next_delay();

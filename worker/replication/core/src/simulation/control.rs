@@ -14,8 +14,11 @@ pub enum Control {
     AnyDisk,
     /// A standby is promotable by a claim of an earlier epoch.
     AnyEpoch,
+
     /// A disconnected standby skips its flush.
     NoFlush,
+    /// A standby relies on the flushes of DRBD's barriers.
+    NoWriteThrough,
     /// A standby flushes, and claims to be fenced while it is connected.
     NoDisconnect,
     /// A frozen primary resumes in any phase.

@@ -15,6 +15,8 @@ pub struct Image {
     pub data: Writes,
     pub durable: Writes,
     pub uuids: Uuids,
+    /// The sync attribute.
+    pub is_write_through: bool,
     /// The bitmap and the activity log.
     out_of_sync: Writes,
     is_consistent: bool,
@@ -75,6 +77,7 @@ pub struct Drbd {
     pending: Writes,
     /// Writes received since the last barrier.
     received: Writes,
+    is_flushing: bool,
     is_peer_primary: bool,
     rotates_on_resume: bool,
     last_uuid: u64,
@@ -180,20 +183,29 @@ impl Drbd {
         }
     }
 
-    /// Acknowledges a barrier, which a diskless node does without a flush.
+    /// Acknowledges a barrier. The flush follows, as in `receive_Barrier`, and the power may fail before it.
     pub fn barrier(&mut self) {
         if self.is_connected() && self.received != 0 {
-            if self.has_disk() {
-                self.flush();
-            }
             self.outbox.push_back(Packet::InSync(take(&mut self.received)));
+            self.is_flushing = true;
+        }
+    }
+
+    /// Completes the flush of a barrier, which a diskless node skips.
+    pub fn finish_barrier(&mut self) {
+        if take(&mut self.is_flushing) && self.has_disk() {
+            self.flush();
         }
     }
 
     pub fn receive(&mut self, packet: Packet) {
+        self.finish_barrier();
         match packet {
             Packet::Write(write) if self.has_disk() => {
                 self.image.data |= write;
+                if self.image.is_write_through {
+                    self.flush();
+                }
                 self.received |= write;
                 if self.peer == PeerDisk::Diskless {
                     self.image.out_of_sync |= write;

@@ -50,6 +50,19 @@ fn the_attach_id_and_the_disk_state_each_exclude_a_reattached_standby() {
 }
 
 #[test]
+fn a_standby_that_loses_power_after_it_has_acknowledged_a_barrier_keeps_the_write() {
+    use Event::*;
+    for (controls, expected) in [(&[][..], Ok(())), (&[NoWriteThrough], Err(Violation::Diverged))] {
+        let mut world = World::new(controls);
+        history::recover(&mut world, None).unwrap();
+        for (at, event) in [(1, Barrier), (0, Receive), (1, PowerCut { kept: 0 })] {
+            world.apply(at, event).unwrap();
+        }
+        assert_eq!(history::recover(&mut world, None), expected);
+    }
+}
+
+#[test]
 fn a_resume_without_permission_loses_writes() {
     assert_loses_writes(&[NoPermission]);
 }

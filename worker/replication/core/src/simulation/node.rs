@@ -149,6 +149,7 @@ impl Node {
             Step::Attach => drbd.attach(true),
             Step::Down => drbd.down(),
             Step::Connect => {
+                drbd.image.is_write_through &= drbd.is_primary;
                 drbd.connection = Connection::Waiting;
                 (self.stored_pair, self.relay) = (self.pair, Some(pair.epoch));
             }
@@ -156,8 +157,12 @@ impl Node {
                 drbd.disconnect(Connection::StandAlone);
                 self.relay = None;
             }
+
             Step::Flush if self.controls.contains(&Control::NoFlush) && !drbd.is_connected() => {}
-            Step::Flush => drbd.flush(),
+            Step::Flush => {
+                drbd.image.is_write_through = !self.controls.contains(&Control::NoWriteThrough);
+                drbd.flush();
+            }
             Step::Promote => {
                 if drbd.disk != Disk::UpToDate && !self.controls.contains(&Control::NoReattach) {
                     drbd.detach();
