@@ -68,4 +68,5 @@ def test_snapshots_are_scheduled_taken_and_restored_also_on_another_node(cluster
     expect(tab.row("trial_data")).not_to_contain_text("w1")
     expect(tab.button("Restore on another node")).to_have_count(0)
     cluster.up()
-    wait_until("w1 gives up its copy", lambda: ".diverged-" in cluster.shoal("volume", "ls", "--cluster"))
+    retired = ("volume", "ls", "--cluster", "--retired")
+    wait_until("w1 gives up its copy", lambda: ".diverged-" in cluster.shoal(*retired))
