@@ -449,3 +449,4 @@ def run(cluster, scenarios):
         run_scenario(db, scenario)
     db.load.stop()
     cluster.remove_stack("ledger")
+    db.primary.sh(f"test -s {DATA}/volumes/{VOLUME}.removed-*/_data/db")

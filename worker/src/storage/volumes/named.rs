@@ -220,8 +220,7 @@ impl NamedVolumes {
         }
         let is_kept = !standalone_mark::is_set(&folder)
             && !is_retired(name)
-            && !link::is_link(&data)
-            && !local::is_relocated(&folder)
+            && (link::is_link(&data) || !local::is_relocated(&folder))
             && !Record::read(&folder).is_ok_and(|record| record.labels.contains_key(ANONYMOUS_LABEL))
             && local::is_empty(&data).is_ok_and(|is_empty| !is_empty);
         let bytes = disk_usage(&link::resolve(&data)).map_err(|source| match source.kind() {

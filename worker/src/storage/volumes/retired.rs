@@ -3,10 +3,11 @@
 //! A copy expires only if it has the mark. Those from before 0.5 lack it, and a container that mounts a copy removes it.
 
 use super::{
-    DATA, NamedVolumeError, Volumes,
-    copies::{initialize, labels_with_owner, remove_durably, rename_durably},
-    locked,
+    DATA, MAKING, NamedVolumeError, Volumes,
+    copies::{MIRROR_STATE, initialize, labels_with_owner, remove_durably, rename_durably},
+    link, locked, sync,
 };
+use crate::storage::disks::read_disk;
 use proto::model::{
     Timestamp,
     retired::{RETENTION, Reason, Retired},
@@ -14,8 +15,15 @@ use proto::model::{
 use std::{
     fs::{self, File},
     io,
-    path::Path,
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
     time::SystemTime,
+};
+use worker_core::disk::spare_bytes;
+use worker_files::{
+    disk_usage,
+    mirror::{Mirror, Pass},
+    remove_tree,
 };
 
 /// An empty file. Its modification time is when the copy was retired.
@@ -35,8 +43,35 @@ pub(super) fn unmark(dir: &Path) -> io::Result<()> {
 }
 
 impl Volumes {
-    /// Renames the contents of a removed volume, which are at `data` in its directory, into a retired copy.
+    /// Turns the contents of a removed volume, which are at `data` in its directory, into a retired copy.
     pub(super) fn retire_removed(&self, name: &str, data: &Path) -> io::Result<()> {
+        if !link::is_link(data) {
+            return self.rename_into_retired(name, data);
+        }
+        // A replicated device is deleted with its last volume.
+        let scratch = data.with_file_name(MAKING);
+        remove_tree(&scratch)?;
+        let retired = self
+            .copy_off_device(&link::resolve(data), &scratch)
+            .and_then(|copy| self.rename_into_retired(name, &copy));
+        retired.and(remove_tree(&scratch))
+    }
+
+    /// Copies a directory into a new scratch directory, and returns the copy.
+    fn copy_off_device(&self, source: &Path, scratch: &Path) -> io::Result<PathBuf> {
+        if disk_usage(source)? >= spare_bytes(read_disk(&self.named)?) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        let copy = scratch.join(DATA);
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&copy)?;
+        let pass = Pass { is_live: false, deadline: None, is_cancelled: &|| false, progress: &|_| {} };
+        Mirror::default()
+            .pass(source, &copy, &scratch.join(MIRROR_STATE), &pass)
+            .map_err(io::Error::other)?;
+        sync(&copy).map(|()| copy)
+    }
+
+    fn rename_into_retired(&self, name: &str, data: &Path) -> io::Result<()> {
         let retired = Reason::Removed.name(name, Timestamp(jiff::Timestamp::now().as_millisecond()));
         let dir = self.named.join(&retired);
         super::copies::create_dir(&dir, 0o711).map_err(io::Error::other)?;

@@ -229,6 +229,9 @@ fn data_is_deleted_only_after_a_final_removal() {
     assert!(node.is_on_device());
     node.step(None);
     assert!(!node.is_on_device());
+    let retired = node.volumes.list_named().unwrap().remove(0).name;
+    assert!(retired.starts_with("db.removed-"), "{retired}");
+    assert_eq!(fs::read_to_string(node.volumes.directory_of(&retired).join("_data/rows")).unwrap(), "1");
 }
 
 #[test]
