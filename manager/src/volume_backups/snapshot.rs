@@ -8,7 +8,11 @@ use super::{
     steps::{hostname, repository_step},
 };
 use crate::{clock::Clock, recovery::backup::BackupKey};
-use futures::future::{join_all, try_join_all};
+use futures::{
+    StreamExt, TryStreamExt,
+    future::{join_all, try_join_all},
+    stream,
+};
 use manager_core::{
     backups,
     cluster::backups::set_key,
@@ -29,6 +33,9 @@ use proto::{
 use std::sync::Arc;
 use tonic::Status;
 use tracing::debug;
+
+/// How many volumes of a node restic handles at once. It waits 200 ms for each lock.
+const VOLUMES_AT_ONCE: usize = 4;
 
 /// A volume's snapshot that one repository has.
 struct Stored {
@@ -74,9 +81,8 @@ impl Driver<'_> {
         let stored = try_join_all(storing).await?;
         self.run_after().await;
         let distributing = parts.iter().zip(&stored).map(|(part, stored)| async move {
-            for (set, first) in stored {
-                part.distribute(set, first).await;
-            }
+            let copies = Vec::from_iter(stored.iter().map(|(set, first)| part.distribute(set, first)));
+            stream::iter(copies).buffer_unordered(VOLUMES_AT_ONCE).count().await
         });
         join_all(distributing).await;
         Ok(())
@@ -88,20 +94,27 @@ impl Driver<'_> {
         template: &Snapshot,
         probed: &VolumeStepResult,
     ) -> Result<Vec<(Arc<BackupSet>, Stored)>, Status> {
-        let (mode, mut stored) = (self.operation.kind.mode().unwrap_or_default(), Vec::new());
+        let storing =
+            Vec::from_iter(self.operation.volumes.iter().map(|it| self.store_one(it, template, probed)));
+        let stored: Vec<_> = stream::iter(storing).buffered(VOLUMES_AT_ONCE).try_collect().await?;
+        Ok(stored.into_iter().flatten().collect())
+    }
+
+    async fn store_one(
+        &self,
+        volume: &OperationVolume,
+        template: &Snapshot,
+        probed: &VolumeStepResult,
+    ) -> Result<Option<(Arc<BackupSet>, Stored)>, Status> {
+        let mode = self.operation.kind.mode().unwrap_or_default();
         let pause_ms = if mode == BackupMode::Freeze { template.pause_ms } else { 0 };
-        for volume in &self.operation.volumes {
-            // The schedule leaves this to maintenance, which backs off.
-            if !self.operation.is_scheduled {
-                Box::pin(self.replace_damaged(volume)).await?;
-            }
-            let set = self.set(volume)?;
-            let snapshot = Snapshot { id: volume.snapshot.clone(), mode, pause_ms, ..template.clone() };
-            if let Some(first) = self.store(&set, snapshot, probed).await {
-                stored.push((set, first));
-            }
+        // The schedule leaves this to maintenance, which backs off.
+        if !self.operation.is_scheduled {
+            Box::pin(self.replace_damaged(volume)).await?;
         }
-        Ok(stored)
+        let set = self.set(volume)?;
+        let snapshot = Snapshot { id: volume.snapshot.clone(), mode, pause_ms, ..template.clone() };
+        Ok(self.store(&set, snapshot, probed).await.map(|first| (set, first)))
     }
 
     /// Stores a snapshot in the first destination that works.

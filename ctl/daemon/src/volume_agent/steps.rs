@@ -185,6 +185,12 @@ fn resources(operation: &str, kind: &Kind) -> BTreeSet<Resource> {
         Kind::Exec(_) | Kind::Restore(_) => &[],
         Kind::Capture(request) => &request.volumes,
         Kind::Discard(request) => &request.captures,
+        // Only a dump is among the operation's files, so its other volumes are stored concurrently.
+        Kind::Backup(request)
+            if request.snapshot.as_ref().is_some_and(|it| it.mode() != BackupMode::Dump) =>
+        {
+            return [Resource::Volume(request.volume.clone())].into();
+        }
         Kind::Backup(request) => slice::from_ref(&request.volume),
         Kind::Transfer(request) => slice::from_ref(&request.volume),
         Kind::Commit(request) => slice::from_ref(&request.volume),

@@ -18,6 +18,8 @@ pub enum ResticError {
     TooOld(String),
     #[error("cannot run restic")]
     Run(#[source] io::Error),
+    #[error("cannot create the repository")]
+    Create(#[source] io::Error),
     #[error("cannot write the restored files")]
     Write(#[source] io::Error),
     #[error("invalid snapshot ID {0:?}: use letters, digits, `-`, `_` and `.`")]
@@ -76,6 +78,7 @@ impl From<ResticError> for Status {
             | NotListable
             | TooOld(_)
             | Run(_)
+            | Create(_)
             | Write(_)
             | Locked { .. }
             | Unavailable(_)

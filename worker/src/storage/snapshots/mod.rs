@@ -1,9 +1,10 @@
 //! Snapshots in restic repositories.
 //!
-//! Each start of restic spends about half a second on deriving its key. Commands are therefore tried first, and a missing
-//! repository or a stale lock is handled when they fail.
+//! In the bucket, each start of restic spends about half a second on deriving its key. Commands are therefore tried first, and a
+//! missing repository or a stale lock is handled when they fail.
 
 mod binary;
+mod creation;
 mod diagnostics;
 mod error;
 mod process;
@@ -258,6 +259,9 @@ impl Restic {
     }
 
     async fn create(&self) -> Result<(), ResticError> {
+        if let Some(url) = self.repository.url.strip_prefix("rest:") {
+            return creation::create(url, &self.repository.password).await.map_err(ResticError::Create);
+        }
         let mut invocation = Invocation::new(&["init", "--repository-version=2"]);
         if self.from.is_some() {
             // Copies then deduplicate with direct backups.
