@@ -53,15 +53,9 @@ install_deb() {
   apt_get install -y -o Dpkg::Options::=--force-confold "$1"
 }
 
-# The packages only recommend restic, and many hosts skip recommendations.
-install_restic() {
-  if has apt-get; then
-    apt_get install -y --no-install-recommends restic
-  elif has dnf; then
-    dnf install -y restic || { echo "install.sh: on RHEL and its derivatives, restic is in EPEL: enable that repository first" >&2; return 1; }
-  else
-    zypper --non-interactive install restic
-  fi
+install_rpm() {
+  has dnf || { zypper --non-interactive install --allow-unsigned-rpm "$1"; return; }
+  dnf install -y "$1" || { echo "install.sh: if restic is missing: RHEL and its derivatives have it in EPEL; enable that repository first" >&2; return 1; }
 }
 
 # The Debian package only suggests drbd-utils, because Debian's recommends a mail server.
@@ -107,10 +101,9 @@ main() {
   cd "$work"
   case $format in
     deb) install_deb "./$file" ;;
-    rpm) if has dnf; then dnf install -y "./$file"; else zypper --non-interactive install --allow-unsigned-rpm "./$file"; fi ;;
+    rpm) install_rpm "./$file" ;;
     tar) tar -xzf "$file" --strip-components=1 && deploy/install; return ;;
   esac
-  has restic || install_restic || echo "install.sh: cannot install restic: install version 0.14 or newer to back up volumes" >&2
   install_drbd || echo "install.sh: cannot install drbd-utils and e2fsprogs: install them to replicate volumes" >&2
   echo "Installed $(/usr/bin/shoal --version). Next: 'shoal system check', then 'shoal swarm init' for a new cluster."
 }

@@ -9,8 +9,8 @@ Release: 1
 Summary: Container orchestrator in the style of Docker Swarm
 License: Apache-2.0
 AutoReqProv: no
-Requires: glibc >= %{glibc}, libgcc_s.so.1()(64bit), libseccomp.so.2()(64bit), nftables, iproute, ca-certificates
-Recommends: drbd-utils, e2fsprogs, git-core, openssh-clients, restic >= 0.14
+Requires: glibc >= %{glibc}, libgcc_s.so.1()(64bit), libseccomp.so.2()(64bit), nftables, iproute, ca-certificates, restic
+Recommends: drbd-utils, e2fsprogs, git-core, openssh-clients
 
 %description
 Shoal builds images, runs containers and schedules services across a cluster,

@@ -12,12 +12,15 @@ pub(crate) struct Check {
     pub healthy: bool,
     pub summary: String,
     pub problems: Vec<Problem>,
+    /// Risks that the user has chosen, or that only another server removes. They fail nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<String>,
 }
 
 impl Check {
     pub fn new(summary: String, mut problems: Vec<Problem>) -> Self {
         problems.sort_by(|a, b| (&a.name, &a.reason).cmp(&(&b.name, &b.reason)));
-        Self { healthy: problems.is_empty(), summary, problems }
+        Self { healthy: problems.is_empty(), summary, problems, notices: Vec::new() }
     }
 }
 

@@ -20,7 +20,11 @@ impl fmt::Display for Status {
                 writeln!(f, "{title:<14}unknown")?;
                 continue;
             };
-            let verdict = if check.healthy { "ok" } else { "PROBLEM" };
+            let verdict = match (check.healthy, check.notices.is_empty()) {
+                (false, _) => "PROBLEM",
+                (true, false) => "notice",
+                (true, true) => "ok",
+            };
             writeln!(f, "{title:<14}{verdict:<9}{}", one_line(&check.summary))?;
             if title == BACKUPS {
                 for volume in self.volumes.iter().take(DETAILS_SHOWN) {
@@ -31,6 +35,10 @@ impl fmt::Display for Status {
                     writeln!(f, "{:23}and {more} more; 'shoal volume ls --cluster' lists all", "")?;
                 }
             }
+            for notice in check.notices.iter().take(DETAILS_SHOWN) {
+                writeln!(f, "  {}", one_line(notice))?;
+            }
+            write_rest(f, 2, check.notices.len().saturating_sub(DETAILS_SHOWN))?;
         }
         if let Some(loss) = &self.node_loss {
             // During an incident, what has happened matters more than what could.

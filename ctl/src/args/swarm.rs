@@ -195,7 +195,8 @@ pub struct UpdateArgs {
     /// Cluster settings.
     #[command(flatten)]
     pub cluster: ClusterArgs,
-    /// Default backup policy for the volumes of services, as in 'volume update --backup', or 'off'
+    /// Default backup policy for the volumes of services, as in 'volume update --backup', 'off', or 'default' for automatic
+    /// hourly snapshots
     #[arg(long, value_name = "POLICY")]
     pub volume_backup: Option<String>,
     /// Replicate the volumes of services by default, as in 'volume update --replication'; a change restarts their tasks

@@ -110,9 +110,10 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
         request: Request<wire::SetBackupPolicyRequest>,
     ) -> Result<Response<wire::SetBackupPolicyResponse>, Status> {
         let author = author_of(&request)?;
-        let wire::SetBackupPolicyRequest { volume, policy } = request.into_inner();
+        let wire::SetBackupPolicyRequest { volume, policy, is_automatic } = request.into_inner();
         let policy = policy.map(BackupPolicy::try_from).transpose();
         let policy = policy.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let policy = policy.or((volume.is_empty() && !is_automatic).then(BackupPolicy::default));
         let verb = if policy.is_some() { "set" } else { "remove" };
         let action = match volume.as_str() {
             "" => format!("{verb} the default backup policy"),

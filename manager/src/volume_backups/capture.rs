@@ -5,7 +5,10 @@ use crate::clock::RandomIds;
 use futures::future::try_join_all;
 use manager_core::state::records::backups::Phase;
 use proto::{
-    model::{BackupMode, IdSource},
+    model::{
+        BackupMode, IdSource,
+        volume_backup::{LIVE_PASSES_MAX, TARGET_PAUSE},
+    },
     wire::volume_step::{Capture, Kind, Pass, Thaw},
 };
 use std::time::Duration;
@@ -50,11 +53,12 @@ impl Driver<'_> {
 
     /// Captures parts on several nodes, none of which thaws before all have frozen. A failure drops the steps, which thaws them.
     async fn freeze_together(&self, mut parts: Vec<&Self>) -> Result<i64, Status> {
-        let started = Instant::now();
-        self.run_pass(&parts, Pass::Live).await?;
-        // The changes during a long pass would have to be copied during the pause.
-        if parts.iter().any(|it| started.elapsed() > it.max_pause()) {
+        for _ in 0..LIVE_PASSES_MAX {
+            let started = Instant::now();
             self.run_pass(&parts, Pass::Live).await?;
+            if parts.iter().all(|it| started.elapsed() <= it.max_pause().min(TARGET_PAUSE)) {
+                break;
+            }
         }
         // A node runs one freeze at a time, so without an order, two stacks could wait for each other.
         parts.sort_by_key(|it| it.operation.source);

@@ -46,6 +46,8 @@ pub(super) struct Pending {
     pub hooks: Vec<Hook>,
     /// Whether an `after` command failed, or found no task to run in.
     pub has_missed_after: bool,
+    /// Whether a snapshot has exceeded its pause or the space.
+    pub has_overrun: bool,
 }
 
 /// The progress of an operation. It is not replicated.
@@ -74,6 +76,10 @@ pub(super) async fn drive(leader: &VolumeBackups, id: OperationId) -> Result<(),
         // Steps can be cancelled at any point, and the rest is in `pending`.
         result = driver.run() => result,
     };
+    let has_overrun = driver.pending().has_overrun;
+    if has_overrun {
+        leader.commit(&|state| backups::record_overrun(state, id).map_err(of_backup)).await?;
+    }
     let error = {
         let mut pending = driver.pending();
         pending.errors.extend(result.err().map(|status| status.message().to_owned()));

@@ -31,7 +31,7 @@ use proto::{
     },
 };
 use std::sync::Arc;
-use tonic::Status;
+use tonic::{Code, Status};
 use tracing::debug;
 
 /// How many volumes of a node restic handles at once. It waits 200 ms for each lock.
@@ -71,7 +71,7 @@ impl Driver<'_> {
         self.run_after_of(|hook| !hook.restarts() && !hook.is_live()).await;
         let snapshot = Snapshot {
             created_at,
-            pause_ms: captured?,
+            pause_ms: captured.inspect_err(|status| self.note_overrun(status))?,
             is_pinned: !self.operation.is_scheduled,
             ..Snapshot::default()
         };
@@ -113,7 +113,9 @@ impl Driver<'_> {
             Box::pin(self.replace_damaged(volume)).await?;
         }
         let set = self.set(volume)?;
-        let snapshot = Snapshot { id: volume.snapshot.clone(), mode, pause_ms, ..template.clone() };
+        let is_automatic = backups::takes_automatic(&self.state(), &self.operation, &volume.name);
+        let snapshot =
+            Snapshot { id: volume.snapshot.clone(), mode, pause_ms, is_automatic, ..template.clone() };
         Ok(self.store(&set, snapshot, probed).await.map(|first| (set, first)))
     }
 
@@ -145,10 +147,17 @@ impl Driver<'_> {
             remaining.retain(|other| *other != location);
             match self.back_up(set, location, snapshot.clone(), probed).await {
                 Ok(snapshot) => return Some(Stored { snapshot, location, remaining }),
-                Err(status) => self.pending().errors.push(self.failure("back up", set, location, &status)),
+                Err(status) => {
+                    self.note_overrun(&status);
+                    self.pending().errors.push(self.failure("back up", set, location, &status));
+                }
             }
         }
         None
+    }
+
+    fn note_overrun(&self, status: &Status) {
+        self.pending().has_overrun |= status.code() == Code::ResourceExhausted;
     }
 
     async fn back_up(

@@ -15,6 +15,10 @@ pub const DEFAULT_KEEP: Duration = DAY.saturating_mul(30);
 pub const DEFAULT_COPIES: u32 = 2;
 /// The default limit of a freeze.
 pub const DEFAULT_MAX_PAUSE: Duration = Duration::from_secs(5);
+/// The changes during a longer live pass would have to be copied during the pause, so that pass is repeated.
+pub const TARGET_PAUSE: Duration = Duration::from_secs(1);
+/// The limit of those passes.
+pub const LIVE_PASSES_MAX: usize = 3;
 /// Snapshots are listed in the replicated state, so their number is bounded.
 const KEEP_MAX: Duration = DAY.saturating_mul(3650);
 const COPIES_MAX: u32 = 8;

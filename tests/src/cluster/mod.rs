@@ -149,7 +149,12 @@ impl TestCluster {
         let up = runtime.block_on(dev_cluster::up(options, &|line| eprintln!("up: {line}")));
         let up = up.map_err(|error| anyhow!("{} {}", full_chain(&error), logs(&roots)))?;
         guard.disarm();
-        Ok(Self { cluster: up.cluster, roots, runtime, dir, lease: None })
+        let cluster = Self { cluster: up.cluster, roots, runtime, dir, lease: None };
+        // Automatic snapshots would pause containers at times that a test does not control. Those that need them turn them on.
+        if managers > 0 && !standalone {
+            cluster.shoal_on("m1", &["swarm", "update", "--volume-backup", "off"])?;
+        }
+        Ok(cluster)
     }
 
     /// Brings the cluster up once more, as people do to have more workers.

@@ -5,9 +5,12 @@ use crate::{
     executor::freeze::{FreezeError, while_frozen, while_stopped},
     storage::volumes::{StepContext, VolumeCopies, VolumeStepError},
 };
-use proto::wire::{
-    VolumeStepResult,
-    volume_step::{Capture, Commit, Pass, Retire, Transfer},
+use proto::{
+    model::volume_backup::{LIVE_PASSES_MAX, TARGET_PAUSE},
+    wire::{
+        VolumeStepResult,
+        volume_step::{Capture, Commit, Pass, Retire, Transfer},
+    },
 };
 use std::{
     error::Error,
@@ -137,12 +140,11 @@ impl Containers {
             Pass::Frozen => {
                 let max_pause = Duration::from_millis(request.max_pause_ms.unsigned_abs());
                 // With a barrier, the leader has run the live passes of all nodes.
-                if barrier.is_none() {
+                for _ in (0..LIVE_PASSES_MAX).filter(|_| barrier.is_none()) {
                     let start = Instant::now();
                     pass(true, None)?;
-                    // The changes during a long pass would have to be copied during the pause.
-                    if start.elapsed() > max_pause {
-                        pass(true, None)?;
+                    if start.elapsed() <= max_pause.min(TARGET_PAUSE) {
+                        break;
                     }
                 }
                 let exceeded = || VolumeStepError::PauseExceeded(names.join("`, `"), max_pause);

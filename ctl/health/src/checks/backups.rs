@@ -130,7 +130,34 @@ pub(crate) fn check(
     }
     let has_data = relevant(listed).next().is_some() || listed.writable_binds > 0;
     (has_data || !listed.target_url.is_empty() || !problems.is_empty())
-        .then(|| Check::new(summary(listed, nodes), problems))
+        .then(|| Check { notices: notices(listed), ..Check::new(summary(listed, nodes), problems) })
+}
+
+/// Names the data that the loss of one disk would destroy, with the cause and the command.
+fn notices(listed: &ListVolumeBackupsResponse) -> Vec<String> {
+    let (mut notices, mut local) = (Vec::new(), Vec::new());
+    for volume in relevant(listed) {
+        let (name, quoted) = (&volume.name, quote_if_needed(&volume.name));
+        match volume.snapshots.first() {
+            _ if volume.is_unprotected => notices.push(format!(
+                "{name} has no backup policy; run 'shoal volume update --backup @hourly {quoted}'"
+            )),
+            None if volume.error.is_empty() => notices.push(format!(
+                "{name} has no snapshot yet; wait, or run 'shoal volume snapshot create {quoted}'"
+            )),
+            Some(it)
+                if !it.is_in_bucket && !volume.has_standby && it.holders == [volume.hostname.as_str()] =>
+            {
+                local.push(name.as_str())
+            }
+            _ => {}
+        }
+    }
+    if let Some(first) = local.first() {
+        let more = if local.len() > 1 { format!(" and {} more", local.len() - 1) } else { String::new() };
+        notices.insert(0, format!("the snapshots of {first}{more} are on the same server as the data; run 'shoal node add' or 'shoal swarm backup target set'"));
+    }
+    notices
 }
 
 fn summary(listed: &ListVolumeBackupsResponse, nodes: &[Node]) -> String {

@@ -75,8 +75,7 @@ impl Installer<'_> {
                 self.start().await?;
             }
         }
-        let remedy = "To back up volumes, install restic 0.14 or newer on the host.";
-        self.install_optional("install restic", "install_restic", remedy).await?;
+
         let remedy = "To replicate volumes, install drbd-utils and e2fsprogs on the host.";
         self.install_optional("install drbd-utils", "install_drbd", remedy).await
     }

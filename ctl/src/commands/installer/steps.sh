@@ -179,11 +179,8 @@ install_dependencies() {
   has ip || set -- "$@" $iproute
   ldconfig -p | grep -q 'libseccomp\.so\.2 ' || set -- "$@" $seccomp
   has update-ca-certificates || has update-ca-trust || set -- "$@" ca-certificates
-  [ $# = 0 ] || install_packages "$@"
-}
-
-install_restic() {
-  if has restic || install_packages restic; then return; fi
+  has restic || set -- "$@" restic
+  if [ $# = 0 ] || install_packages "$@"; then return; fi
   if has dnf; then echo "on RHEL and its derivatives, restic is in EPEL: enable that repository first"; fi
   return 1
 }

@@ -7,7 +7,6 @@ use super::{
     frontend::{self, Cli},
     release, replication, rollback,
     takeover::{Takeover, find_project},
-    unprotected,
 };
 use crate::{
     args::stack::DeployArgs,
@@ -142,9 +141,7 @@ async fn follow(
     let wait =
         Wait { session, spec: &spec, services: &applied.services, args: &args.wait, rollback_on_failure };
     let mut result = wait.run(&mut client, &mut applied.release).await;
-    if result.is_ok() && !args.wait.quiet {
-        unprotected::note(session, &client, &spec.name).await;
-    }
+
     if rollback_on_failure
         && let Err(CliError::StackNotConverged(error)) = &mut result
         && let Some(failed) = applied.release.as_ref().filter(|release| release.failure.is_some())

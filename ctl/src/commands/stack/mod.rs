@@ -20,7 +20,6 @@ mod rollback;
 mod services;
 mod source;
 mod takeover;
-mod unprotected;
 
 pub use follow::RunError;
 pub use takeover::TakeoverError;

@@ -48,7 +48,7 @@ fn for_volume(backup: &str, args: &UpdateArgs) -> Result<SetBackupPolicyRequest,
         if scripts.iter().any(|script| script.is_some()) {
             return Err(Problems::one(FLAG, "the default policy has no commands: specify a schedule"));
         }
-        return Ok(SetBackupPolicyRequest { volume, policy: None });
+        return Ok(SetBackupPolicyRequest { volume, ..Default::default() });
     }
     let [command, before, after] = scripts.map(|script| match script {
         Some(script) => vec!["/bin/sh".to_owned(), "-c".to_owned(), script.clone()],
@@ -57,12 +57,19 @@ fn for_volume(backup: &str, args: &UpdateArgs) -> Result<SetBackupPolicyRequest,
     let options = backup.parse::<BackupPolicy>().map_err(|error| Problems::one(FLAG, error))?;
     let policy = BackupPolicy { command, before, after, ..options };
     policy.validate().map_err(|error| Problems::one(FLAG, error))?;
-    Ok(SetBackupPolicyRequest { volume, policy: Some(wire::BackupPolicy::from(&policy)) })
+    Ok(SetBackupPolicyRequest {
+        volume,
+        policy: Some(wire::BackupPolicy::from(&policy)),
+        is_automatic: false,
+    })
 }
 
 /// Parses the cluster's default policy.
 pub fn for_cluster(text: &str) -> Result<SetBackupPolicyRequest, Problems> {
     const FLAG: &str = "--volume-backup";
+    if text == "default" {
+        return Ok(SetBackupPolicyRequest { is_automatic: true, ..Default::default() });
+    }
     let policy = text.parse::<BackupPolicy>().map_err(|error| Problems::one(FLAG, error))?;
     if policy.mode == BackupMode::Dump || policy.service.is_some() {
         let message =
@@ -73,7 +80,7 @@ pub fn for_cluster(text: &str) -> Result<SetBackupPolicyRequest, Problems> {
         return Err(Problems::one(FLAG, "`off` takes no options: remove them, or specify a schedule"));
     }
     let policy = policy.cron.is_some().then(|| wire::BackupPolicy::from(&policy));
-    Ok(SetBackupPolicyRequest { volume: String::new(), policy })
+    Ok(SetBackupPolicyRequest { policy, ..Default::default() })
 }
 
 #[cfg(test)]
@@ -94,7 +101,8 @@ mod tests {
     }
 
     #[test]
-    fn off_overrides_the_default_for_a_volume_and_removes_it_for_the_cluster() {
+    fn off_and_default_differ_for_a_volume_and_for_the_cluster() {
+        assert!(for_cluster("default").unwrap().is_automatic && !for_cluster("off").unwrap().is_automatic);
         assert_eq!(policy("off", None).unwrap().unwrap().cron, "off");
         assert_eq!(policy("default", None).unwrap(), None);
         assert_eq!(for_cluster("off").unwrap().policy, None);

@@ -54,7 +54,8 @@ pub async fn schedule(api: &Api, action: &Action) -> Result<Vec<String>, Status>
     let options = parsed.map_err(|error| Status::invalid_argument(error.to_string()))?;
     let PolicyCommands { dump, before, after } = action.policy_commands.kept_by(&options);
     let policy = wire::BackupPolicy::from(&BackupPolicy { command: dump, before, after, ..options });
-    let request = SetBackupPolicyRequest { volume: action.target.clone(), policy: Some(policy) };
+    let request =
+        SetBackupPolicyRequest { volume: action.target.clone(), policy: Some(policy), is_automatic: false };
     Ok(api.set_backup_policy(request).await?.warnings)
 }
 

@@ -8,9 +8,12 @@ use super::{
     retention::retained,
     select::is_ready,
 };
-use crate::state::{
-    State,
-    records::backups::{BackupSet, Location, Snapshot},
+use crate::{
+    queries::backups::copy_of,
+    state::{
+        State,
+        records::backups::{BackupSet, Location, Snapshot},
+    },
 };
 use proto::{
     model::{Availability, NodeId, Timestamp},
@@ -91,7 +94,11 @@ pub fn only_copies(state: &State, node: NodeId, now: Timestamp) -> Vec<wire::Nod
                     .iter()
                     .all(|&other| other == location || set.is_damaged(other) || is_void(other))
         };
-        let count = retained(state, set, now).into_iter().filter(|it| depends(it, &|_| false)).count();
+        // A volume on another node gets new automatic snapshots.
+        let is_replaceable =
+            copy_of(state, set).is_some_and(|it| it.node != node && is_ready(state, it.node));
+        let needed = retained(state, set, now).into_iter().filter(|it| !(it.is_automatic && is_replaceable));
+        let count = needed.filter(|it| depends(it, &|_| false)).count();
         // One failure is expected when a holder is removed during a copy, and its retry follows within a minute.
         let is_copying = !state.backups().is_standby
             && (set.maintenance_error.is_none() || set.maintenance_failures == 1)

@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `error` | why a request or a transition is rejected |
 //! | `policy` | setting policies, and the one in effect |
+//! | `automatic` | the snapshots of volumes without a policy |
 //! | `mounts` | the tasks and slots that mount a copy |
 //! | `select` | finding the volumes and snapshots that a user may reach |
 //! | `plan` | validating and planning an operation |
@@ -28,6 +29,7 @@
 //! | [`recovery`] | restoring the whole cluster from the bucket |
 //! | `status` | lateness and the listing |
 
+mod automatic;
 pub mod cluster_copy;
 mod concurrency;
 mod copies;
@@ -54,6 +56,7 @@ mod switch;
 mod tests;
 mod verification;
 
+pub use automatic::{record_overrun, takes_automatic};
 pub use concurrency::{has_capacity, in_start_order};
 pub use copies::{MissingCopy, missing_copies, only_copies};
 pub use damage::{obsolete, replaceable};

@@ -260,6 +260,7 @@ fn record_outcome(
                 }
                 if let Some(taken) = set.snapshots.iter_mut().find(|it| it.id == volume.snapshot) {
                     taken.is_pinned |= !operation.is_scheduled;
+                    set.overruns = 0;
                     set.detect_loss(now);
                 }
             }

@@ -1,11 +1,11 @@
 //! Validates and plans the operations that users request.
 
 use super::{
-    BackupError, cancel, command_task,
+    BackupError, automatic, cancel, command_task,
     holds::RENAME_TIMEOUT,
     maintainable,
     mounts::{mounters, service_names},
-    policy::placement_warning,
+    policy::{needs_request, placement_warning},
     policy_of, relocation,
     repositories::describe_location,
     select::{by_prefix, check_access, check_admin, check_node, find_copy, find_set, is_ready, owns},
@@ -210,7 +210,15 @@ impl<'a> Planner<'a> {
     ) -> Result<Operation, BackupError> {
         let copy = self.reachable_copy(name, node)?;
         let mode = self.checked_mode(copy, mode)?;
-        Ok(self.snapshot(copy, mode))
+        let operation = self.snapshot(copy, mode);
+        for change in &mut self.changes {
+            if let BackupChange::PutSet(set) = change
+                && set.name == name
+            {
+                set.is_unrequested = false;
+            }
+        }
+        Ok(operation)
     }
 
     /// Checks that a copy can get a snapshot now, and returns its mode: the requested one, or else that of its policy.
@@ -256,7 +264,8 @@ impl<'a> Planner<'a> {
             let mut set =
                 known.unwrap_or_else(|| BackupSet::new(Id::from_bits(self.ids.next_bits()), copy, self.now));
             (set.node, set.hostname, set.attempted_at) = (copy.node, copy.hostname.clone(), Some(self.now));
-            (set.is_expired, set.is_due_alone) = (false, false);
+            (set.is_expired, set.is_due_alone, set.orphaned_at) = (false, false, None);
+            set.is_unrequested = needs_request(self.state, copy) && self.state.protects_data();
             operation.volumes.push(volume_of(&set, &operation.id.short(SNAPSHOT_ID_CHARS)));
             self.changes.push(BackupChange::PutSet(Box::new(set)));
             if mode == BackupMode::Stop {
@@ -324,9 +333,14 @@ impl<'a> Planner<'a> {
 
     /// Plans the maintenance of a set, or its removal if it has expired.
     pub fn maintenance(&mut self, set: &BackupSet) -> Operation {
-        self.changes
-            .push(BackupChange::PutSet(Box::new(BackupSet { maintained_at: Some(self.now), ..set.clone() })));
-        let kind = if is_removable(self.state, set) {
+        let (maintained_at, orphaned_at) =
+            (Some(self.now), automatic::orphaned_at(self.state, set, self.now));
+        self.changes.push(BackupChange::PutSet(Box::new(BackupSet {
+            maintained_at,
+            orphaned_at,
+            ..set.clone()
+        })));
+        let kind = if is_removable(self.state, set, self.now) {
             OperationKind::Remove { snapshots: Vec::new(), all: true }
         } else {
             OperationKind::Maintenance
@@ -336,8 +350,9 @@ impl<'a> Planner<'a> {
 }
 
 /// Returns whether a set has expired, no volume has taken its name since, and all of its repositories can be deleted now.
-pub(super) fn is_removable(state: &State, set: &BackupSet) -> bool {
-    set.is_expired
+pub(super) fn is_removable(state: &State, set: &BackupSet, now: Timestamp) -> bool {
+    (set.is_expired
+        || automatic::orphaned_at(state, set, now).is_some_and(|at| now.since(at) >= automatic::KEEP))
         && copy_of(state, set).is_none()
         && maintainable(state, set).len() == set.repositories.len()
 }
@@ -365,7 +380,7 @@ pub(super) fn captured_with<'a>(
     mode: BackupMode,
 ) -> Vec<&'a VolumeRecord> {
     let mut copies = vec![copy];
-    if matches!(mode, BackupMode::Live | BackupMode::Dump) {
+    if matches!(mode, BackupMode::Live | BackupMode::Dump) || automatic::is_unfit(state, copy) {
         return copies;
     }
     for mounter in mounters(state, &copy.name, copy.node) {
@@ -373,6 +388,7 @@ pub(super) fn captured_with<'a>(
             if let Some(other) = root_of(state, &mounter.expand(source), copy.node)
                 && other.owner == copy.owner
                 && !copies.contains(&other)
+                && !automatic::is_unfit(state, other)
                 && policy_of(state, &other.name, copy.node)
                     .is_some_and(|it| it.cron.is_some() && it.mode == mode)
             {

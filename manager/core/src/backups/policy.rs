@@ -1,7 +1,7 @@
 //! Setting backup policies, and finding the one in effect.
 
 use super::{
-    BackupError,
+    BackupError, automatic,
     mounts::{keeps_data, mounters},
     plan::check_name,
     select::{check_access, check_admin, check_node},
@@ -38,9 +38,7 @@ pub fn policy_of<'a>(state: &'a State, name: &str, node: NodeId) -> Option<&'a B
 /// Returns the policy of the volume's name, or else of the template that it is mounted by, or else the default.
 pub(super) fn stored_policy<'a>(state: &'a State, name: &str, node: NodeId) -> Option<&'a StoredPolicy> {
     let backups = state.backups();
-    if backups.policies.is_empty() && backups.default_policy.is_none() {
-        return None;
-    }
+
     let copy =
         state.volume(name, node).filter(|it| is_copyable(state, it) && it.status != Status::Abandoned)?;
     let slots = mounters(state, name, node);
@@ -64,8 +62,14 @@ pub(super) fn stored_policy<'a>(state: &'a State, name: &str, node: NodeId) -> O
             it.mounts_of(name).find_map(|(source, _)| named(source).filter(|_| is_part(&it.expand(source))))
         })
     };
-    let is_covered = || keeps_data(&slots, name) && !is_outside_project(state, copy);
-    named(name).or_else(templated).or_else(|| backups.default_policy.as_ref().filter(|_| is_covered()))
+    let default = || match &backups.default_policy {
+        _ if !keeps_data(&slots, name) => None,
+        Some(stored) if stored.policy.cron.is_none() => None,
+        // A directory outside the project may be terabytes of media, and only automatic snapshots have a budget.
+        Some(stored) if !is_outside_project(state, copy) => Some(stored),
+        _ => state.protects_data().then(|| &*automatic::POLICY),
+    };
+    named(name).or_else(templated).or_else(default)
 }
 
 /// Returns whether a copy is a whole volume  on its node's disk.
@@ -73,13 +77,18 @@ pub(crate) fn is_copyable(state: &State, copy: &VolumeRecord) -> bool {
     copy.contents != Contents::External && is_volume(state, copy)
 }
 
-/// Returns whether only an admin's request that names a copy may copy it: a host directory outside its project, until it has a
-/// schedule or snapshots.
+/// Returns whether only an admin may read or move a copy: a host directory outside its project, until an admin has given it a
+/// schedule or a snapshot.
 pub(super) fn needs_request(state: &State, copy: &VolumeRecord) -> bool {
     copy.is_host_directory()
         && is_outside_project(state, copy)
-        && set_of(state, copy).is_none()
-        && policy_of(state, &copy.name, copy.node).is_none_or(|policy| policy.cron.is_none())
+        && set_of(state, copy).is_none_or(|set| set.is_unrequested)
+        && schedule_of(state, &copy.name, copy.node).is_none()
+}
+
+/// Returns the policy that a user has set for a node's copy, if it has a schedule.
+pub(super) fn schedule_of<'a>(state: &'a State, name: &str, node: NodeId) -> Option<&'a BackupPolicy> {
+    policy_of(state, name, node).filter(|it| it.cron.is_some() && !automatic::is_automatic(state, name, node))
 }
 
 /// Returns whether `node drain` moves a copy. One with a standby switches over instead.
@@ -119,7 +128,7 @@ pub fn set_policy(
         if let Some(policy) = &policy {
             warnings.extend(check_keep(known, policy, "the default backup policy")?);
         }
-        let policy = policy.filter(|it| it.cron.is_some()).map(|it| stored(known, it, None, now));
+        let policy = policy.map(|it| stored(known, it, None, now));
         return Ok((transaction(vec![BackupChange::SetPolicy { volume: None, policy }]), warnings));
     }
     check_name(volume)?;

@@ -39,10 +39,15 @@ pub fn destinations(state: &State, set: &BackupSet) -> Vec<Location> {
         // IDs are random, so the last key spreads sets over nodes.
         (set.is_damaged(location), is_unfit, missed, node.id.bits() ^ set.id.bits())
     });
+    // A drained worker is about to be removed, whereas managers are often drained for good.
+    let has_holder = nodes
+        .iter()
+        .take(copies as usize)
+        .any(|it| it.spec.availability != Availability::Drain || it.manager.is_some());
     let mut chosen = Vec::from_iter(nodes.iter().take(copies as usize).map(|node| Location::Node(node.id)));
     let bucket = state.backups().writable_bucket();
     let is_manager = state.node(set.node).is_some_and(|node| node.manager.is_some());
-    if chosen.is_empty() && (bucket.is_none() || !is_manager) {
+    if !has_holder && (bucket.is_none() || !is_manager) {
         chosen.push(Location::Node(set.node));
     }
     chosen.extend(bucket);

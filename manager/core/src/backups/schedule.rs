@@ -1,6 +1,7 @@
 //! Which snapshots and maintenance are due.
 
 use super::{
+    automatic,
     concurrency::{NEVER, admits_maintenance, snapshot_start},
     expired, maintainable, missing_copies,
     mounts::mounters,
@@ -127,7 +128,9 @@ fn same_schedule<'a>(
     now: Timestamp,
 ) -> Vec<(&'a VolumeRecord, BackupMode)> {
     let may_join = |copy: &VolumeRecord, policy: &BackupPolicy| {
-        policy.mode != BackupMode::Dump && set_of(state, copy).is_none_or(|set| !set.is_due_alone)
+        policy.mode != BackupMode::Dump
+            && set_of(state, copy).is_none_or(|set| !set.is_due_alone)
+            && !automatic::is_unfit(state, copy)
     };
     let last = set_of(state, copy).and_then(|set| set.attempted_at);
     let is_retry = last.and_then(|last| policy.next(last)).is_some_and(|at| at > now);
@@ -170,17 +173,27 @@ fn snapshot_due(
     {
         return None;
     }
-    let set = set_of(state, copy);
+    let (set, is_automatic) = (set_of(state, copy), automatic::is_automatic(state, &copy.name, copy.node));
+    if is_automatic && set.is_none() {
+        return automatic::first_due(state, copy, now);
+    }
     // A time in the future was written by a clock that was ahead.
     let last = set.filter(|set| !set.is_due_alone).and_then(|set| set.attempted_at);
     let Some(last) = last.filter(|&at| at <= now + RETRY_DELAY) else {
         return Some(Timestamp::default());
     };
+    if let Some(set) = set.filter(|set| is_automatic && set.overruns > 0) {
+        return Some(last + automatic::backoff(set));
+    }
     let needs_new =
         |set: &BackupSet| set.snapshots.is_empty() || set.destroyed.is_some_and(|(at, _)| at > last);
     let retries = set.and_then(|set| set.failures.checked_sub(1).or(needs_new(set).then_some(0)));
     // Retrying in mode `stop` would interrupt the service outside its schedule.
     let retries = retries.filter(|_| policy.mode != BackupMode::Stop);
+    // Each attempt pauses the service, so one that nobody asked for is repeated only if a snapshot is missing.
+    let newest = set.and_then(|set| set.snapshots.first());
+    let retries =
+        retries.filter(|_| !is_automatic || newest.is_none_or(|it| last.since(it.created_at) > HOUR / 2));
     let retry = retries.map(|retries| last + proto::backoff::delay(RETRY_DELAY, Duration::MAX, retries));
     policy.next(last).into_iter().chain(retry).min()
 }
@@ -198,7 +211,7 @@ fn maintenance_due(state: &State, set: &BackupSet, now: Timestamp) -> Option<Tim
                 proto::backoff::delay(RETRY_DELAY, max, retries)
             })
         }
-        _ if is_removable(state, set) || lacks_copies() || !replaceable(state, set).is_empty() => {
+        _ if is_removable(state, set, now) || lacks_copies() || !replaceable(state, set).is_empty() => {
             REPAIR_DELAY
         }
         0 => DAY,

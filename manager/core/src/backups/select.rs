@@ -136,7 +136,15 @@ pub(super) fn find_set<'a>(
     {
         return Err(ambiguous(name, sets.iter().map(|set| set.hostname.as_str()).collect()));
     }
+    check_readable(state, user, newest)?;
     Ok(newest)
+}
+
+/// Keeps the snapshots of a host directory that no admin has named from other users.
+pub(super) fn check_readable(state: &State, user: Option<&User>, set: &BackupSet) -> Result<(), BackupError> {
+    let is_restricted =
+        set.is_unrequested && copy_of(state, set).is_none_or(|copy| needs_request(state, copy));
+    if is_restricted { check_admin(user, &set.name) } else { Ok(()) }
 }
 
 fn ambiguous(name: &str, mut nodes: Vec<&str>) -> BackupError {

@@ -1,6 +1,7 @@
 //! The listing of volumes with their backups, and which of those are late.
 
 use super::{
+    automatic::is_automatic,
     copies::missing_copy,
     damage, data_loss, destinations,
     mounts::{keeps_data, mounters, service_names},
@@ -83,7 +84,11 @@ pub fn list(
             .filter_map(|it| it.copy)
             .any(|it| last_replaced(state, it).is_some()),
         left_behind: left_behind.map(|copy| of_copy(state, copy, None, false, now)).collect(),
-        default_policy: backups.default_policy.as_ref().map(|it| (&it.policy).into()),
+        default_policy: backups
+            .default_policy
+            .as_ref()
+            .filter(|it| it.policy.cron.is_some())
+            .map(|it| (&it.policy).into()),
         target_url: backups.target.as_ref().map(|it| it.url.clone()).unwrap_or_default(),
         verify_limit_bytes: backups.target.as_ref().and_then(|it| it.verify_limit_bytes),
         is_standby: backups.is_standby,
@@ -122,7 +127,9 @@ fn of_copy(
         policy: policy.map(|it| (&it.policy).into()),
         is_late: policy.is_some_and(|policy| is_late(state, copy, set, policy, now)),
         missing_copy: set
-            .filter(|_| is_scheduled && !state.backups().is_standby)
+            .filter(|_| {
+                is_scheduled && !state.backups().is_standby && !is_automatic(state, &copy.name, copy.node)
+            })
             .and_then(|set| missing_copy(state, set))
             .unwrap_or_default(),
         is_unprotected: policy.is_none() && keeps_data(&slots, &copy.name),

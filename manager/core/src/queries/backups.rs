@@ -24,12 +24,11 @@ impl Busy {
     }
 }
 
-/// Checks that no operation reads or replaces a volume.
+/// Checks that no operation that a user started reads or replaces a volume. A scheduled snapshot just fails.
 pub fn check_idle(state: &State, name: &str) -> Result<(), Busy> {
-    let found = state
-        .backups()
-        .active()
-        .find(|it| it.kind.touches_volumes() && it.names().any(|busy| contains(busy, name)));
+    let found = state.backups().active().find(|it| {
+        !it.is_scheduled && it.kind.touches_volumes() && it.names().any(|busy| contains(busy, name))
+    });
     found.map_or(Ok(()), |operation| Err(Busy::of(operation)))
 }
 

@@ -22,6 +22,11 @@ impl State {
         self.cluster().is_some_and(|cluster| cluster.feature_level >= level)
     }
 
+    /// Returns whether the cluster's feature level has automatic snapshots, and the records that go with them.
+    pub fn protects_data(&self) -> bool {
+        self.has_level(SINGLE_COPY_LEVEL)
+    }
+
     /// Returns whether the cluster's feature level has volume records.
     pub(super) fn records_volumes(&self) -> bool {
         self.has_level(VOLUMES_LEVEL)

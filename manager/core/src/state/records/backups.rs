@@ -27,7 +27,7 @@ impl Kind for BackupSet {
 /// The part of the state that [`State::backups`](crate::state::State::backups) returns.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeBackups {
-    /// The policy of volumes in which services keep data, unless they have their own.
+    /// The policy of volumes in which services keep data, unless they have their own. Without one, snapshots are automatic.
     pub default_policy: Option<StoredPolicy>,
     /// By volume name, which may be a template.
     pub policies: BTreeMap<String, Arc<StoredPolicy>>,
@@ -132,6 +132,16 @@ pub struct BackupSet {
     /// Whether a scheduled snapshot of its whole stack has failed, so that the volume's own is due now.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_due_alone: bool,
+    /// How many automatic snapshots in a row have exceeded the pause or the space. This field and the following ones need feature
+    /// level 15.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub overruns: u32,
+    /// Whether it is of a host directory outside its project, which no admin has named in a snapshot or a policy.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unrequested: bool,
+    /// When maintenance found that its volume is gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub orphaned_at: Option<Timestamp>,
 }
 
 fn is_zero(count: &u32) -> bool {
@@ -188,6 +198,9 @@ pub struct Snapshot {
     pub locations: BTreeSet<Location>,
     /// Whether retention keeps it for the whole period: a user took it, or it is the last one of data that was replaced or removed.
     pub is_pinned: bool,
+    /// Whether no user or policy asked for it. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_automatic: bool,
 }
 
 /// A copy that must not be used again under its name.
@@ -327,6 +340,9 @@ impl BackupSet {
             loss: None,
             is_expired: false,
             is_due_alone: false,
+            overruns: 0,
+            is_unrequested: false,
+            orphaned_at: None,
         }
     }
 

@@ -122,7 +122,9 @@ impl From<VolumeStepError> for Status {
             VolumeStepError::Name(_) | VolumeStepError::Operation(_) => Code::InvalidArgument,
             VolumeStepError::NotFound(_) => Code::NotFound,
             VolumeStepError::Exists(_) => Code::AlreadyExists,
-            VolumeStepError::Full(_) | VolumeStepError::CaptureTooLarge { .. } => Code::ResourceExhausted,
+            VolumeStepError::Full(_)
+            | VolumeStepError::CaptureTooLarge { .. }
+            | VolumeStepError::PauseExceeded(..) => Code::ResourceExhausted,
             VolumeStepError::Cancelled => Code::Cancelled,
             // The step that made the data has to be repeated.
             VolumeStepError::Incomplete(_) => Code::Aborted,
