@@ -154,7 +154,7 @@ async fn run_until(
     let others = registry_listener.iter().map(|listener| &listener.tcp);
     let metrics_addr = metrics_listener.as_ref().and_then(|listener| listener.local_addr().ok());
     let ((registry, to_registry), (dashboard, to_dashboard)) = (mpsc::channel(1), mpsc::channel(1));
-    let volume_agent = VolumeAgent::new(&config.data_dir);
+    let volume_agent = VolumeAgent::new(&config);
     let volume_sweeper = tokio::spawn(volume_agent.clone().sweep());
     let sources = sources::Shared::new();
     let services = NodeServices { dashboard: handler.clone(), sources: sources.clone(), volume_agent };

@@ -19,6 +19,7 @@ mod relocate;
 mod repositories;
 mod restore;
 mod snapshot;
+mod space;
 mod steps;
 mod supervisor;
 mod target;

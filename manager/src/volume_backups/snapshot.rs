@@ -177,7 +177,13 @@ impl Driver<'_> {
                 mode: wire::BackupMode::from(snapshot.mode).into(),
             }),
         };
-        let result = self.step(self.operation.source, Kind::Backup(backup)).await?;
+        // The size of a dump is unknown, but no dump is automatic.
+        let size_bytes = probed.volumes.get(&set.name).map_or(0, |it| it.size_bytes);
+        let (expected, write) = (
+            Snapshot { size_bytes, ..snapshot.clone() },
+            self.step(self.operation.source, Kind::Backup(backup)),
+        );
+        let result = self.within_budget(set, &expected, location, write).await?;
         let snapshot =
             Snapshot { size_bytes: result.size_bytes, added_bytes: result.added_bytes, ..snapshot };
         let add = |set: &mut BackupSet| {
@@ -218,8 +224,9 @@ impl Driver<'_> {
     ) -> Result<(), Status> {
         let ids = snapshots.iter().map(|snapshot| snapshot.id.clone()).collect();
         let replicate = Replicate { from: Some(self.leader.repository(set, from)?), snapshots: ids };
-        self.step(node, repository_step(self.leader.repository(set, to)?, Action::Replicate(replicate)))
-            .await?;
+        let write =
+            self.step(node, repository_step(self.leader.repository(set, to)?, Action::Replicate(replicate)));
+        self.within_budget(set, &snapshots[0], to, write).await?;
         let add = |set: &mut BackupSet| {
             for snapshot in &snapshots {
                 set.add_snapshot(snapshot.clone(), to);

@@ -1,6 +1,6 @@
 //! The leader's loops that start scheduled operations, and run a job for each piece of unfinished work.
 
-use super::{VolumeBackups, cleanup, driver};
+use super::{VolumeBackups, cleanup, driver, space};
 use crate::clock::{Clock, RandomIds};
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use manager_core::{
@@ -37,7 +37,7 @@ enum Job {
 /// Runs until it is dropped with the leadership, which cancels all steps.
 pub(crate) fn run(leader: &VolumeBackups) -> BoxFuture<'_, ()> {
     Box::pin(async move {
-        tokio::join!(schedule(leader), supervise(leader));
+        tokio::join!(schedule(leader), supervise(leader), space::watch(leader));
     })
 }
 

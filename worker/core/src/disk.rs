@@ -1,6 +1,9 @@
 //! Disks that fill up: when unused images are removed to make room, and when a node takes no new tasks.
 
-use proto::model::{Task, TaskState};
+use proto::{
+    model::{Task, TaskState},
+    wire::Shortage,
+};
 
 /// A disk with this much free space is not under pressure, unless the threshold is set below its default.
 const AMPLE_GIB: u64 = 10;
@@ -70,6 +73,31 @@ pub fn spare_bytes(disk: Disk) -> u64 {
         return 0;
     }
     disk.bytes.available.saturating_sub(reserve(disk.bytes, RESERVE_BYTES_MAX))
+}
+
+/// Returns the bytes that backups leave to applications: a tenth of the disk, up to what is ample.
+fn backup_reserve(disk: Disk) -> u64 {
+    (disk.bytes.used.saturating_add(disk.bytes.available) / 10).min(AMPLE_GIB << 30)
+}
+
+/// Returns the bytes that a running snapshot may still use.
+pub fn capture_bytes(disk: Disk) -> u64 {
+    disk.bytes.available.saturating_sub(backup_reserve(disk)).min(spare_bytes(disk))
+}
+
+/// Returns the bytes that may be added to `held` bytes of backups, which get half of the space that would be free without them.
+pub fn backup_room(disk: Disk, held: u64) -> u64 {
+    (disk.bytes.available.saturating_sub(held) / 2).min(capture_bytes(disk))
+}
+
+/// Returns how urgently `held` bytes of backups must shrink.
+pub fn shortage(disk: Disk, held: u64) -> Shortage {
+    match disk.bytes.available {
+        available if available < backup_reserve(disk) / 2 => Shortage::Critical,
+        _ if capture_bytes(disk) == 0 => Shortage::Reserve,
+        available if available < held => Shortage::Budget,
+        _ => Shortage::None,
+    }
 }
 
 /// How much of the disk images should give up, in bytes; zero while they may stay. They are taken to have as large a part of the
@@ -144,6 +172,15 @@ mod tests {
         assert_eq!([spare(60, 40, unlimited), spare(96, 4, unlimited)], [35, 0]);
         assert_eq!(spare(1 << 40, 3 << 30, unlimited), 2 << 30);
         assert_eq!(spare(60, 40, DiskSpace { used: 96, available: 4 }), 0);
+    }
+
+    #[test]
+    fn backups_get_half_of_the_free_space_and_leave_a_tenth_of_the_disk() {
+        assert_eq!([0, 20, 70].map(|held| backup_room(used(30), held)), [35, 25, 0]);
+        assert_eq!((backup_room(used(86), 0), capture_bytes(used(30))), (4, 60));
+        let found =
+            [(60, 40), (60, 41), (90, 0), (96, 0)].map(|(percent, held)| shortage(used(percent), held));
+        assert_eq!(found, [Shortage::None, Shortage::Budget, Shortage::Reserve, Shortage::Critical]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ mod steps;
 mod sweep;
 mod transfer;
 
-use crate::{distribution::server::peer_of, node::Node};
+use crate::{config::DaemonConfig, distribution::server::peer_of, node::Node};
 use barriers::Barriers;
 use futures::{StreamExt, stream::BoxStream};
 use locks::Locks;
@@ -18,7 +18,7 @@ use proto::wire::{
     volume_agent_server::{self, VolumeAgentServer},
     volume_step_event::Kind,
 };
-use std::path::Path;
+use std::path::PathBuf;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming, service::Routes};
@@ -31,19 +31,26 @@ const QUEUE_MAX: usize = 16;
 #[derive(Clone)]
 pub(crate) struct VolumeAgent {
     copies: VolumeCopies,
+    /// The directory of the repositories that this node holds.
+    repositories: PathBuf,
     locks: Locks,
     barriers: Barriers,
 }
 
 impl VolumeAgent {
-    pub(crate) fn new(data_dir: &Path) -> Self {
-        Self { copies: VolumeCopies::new(data_dir), locks: Locks::default(), barriers: Barriers::default() }
+    pub(crate) fn new(config: &DaemonConfig) -> Self {
+        Self {
+            copies: VolumeCopies::new(&config.data_dir),
+            repositories: config.repository_dir(),
+            locks: Locks::default(),
+            barriers: Barriers::default(),
+        }
     }
 
     /// Adds the service. It rejects callers without a node certificate before it reads their request.
     pub(crate) fn add_to(&self, routes: Routes, node: Node) -> Routes {
         let copies = self.copies.clone().with_events(node.events().clone());
-        let service = Service { node, copies, locks: self.locks.clone(), barriers: self.barriers.clone() };
+        let service = Service { node, copies, agent: self.clone() };
         let only_nodes = |request: Request<()>| peer_of(&request).map(|_| request);
         routes.add_service(VolumeAgentServer::with_interceptor(service, only_nodes))
     }
@@ -52,9 +59,9 @@ impl VolumeAgent {
 #[derive(Clone)]
 struct Service {
     node: Node,
+    /// Those of the agent, with events.
     copies: VolumeCopies,
-    locks: Locks,
-    barriers: Barriers,
+    agent: VolumeAgent,
 }
 
 #[proto::rpc_service]

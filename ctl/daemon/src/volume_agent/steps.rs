@@ -25,7 +25,7 @@ impl Service {
         cancel: CancellationToken,
         events: &Events,
     ) -> Result<VolumeStepResult, Status> {
-        let locking = self.locks.lock(resources(&operation, &kind));
+        let locking = self.agent.locks.lock(resources(&operation, &kind));
         let _locks = cancel.run_until_cancelled(locking).await.ok_or_else(cancelled)?;
         if cancel.is_cancelled() {
             return Err(cancelled());
@@ -51,15 +51,16 @@ impl Service {
                     return Err(Status::invalid_argument("a frozen pass needs a positive maximum pause"));
                 }
                 let containers = self.containers()?;
-                let barrier = (!request.barrier.is_empty())
-                    .then(|| self.barriers.register(&request.barrier, step.cancel.clone(), events.clone()));
+                let barrier = (!request.barrier.is_empty()).then(|| {
+                    self.agent.barriers.register(&request.barrier, step.cancel.clone(), events.clone())
+                });
                 blocking(move || {
                     containers.capture_volumes(&copies, &step, &request, barrier.as_ref().map(|it| it as _))
                 })
                 .await
             }
             Kind::Thaw(request) => {
-                self.barriers.release(&request.barrier);
+                self.agent.barriers.release(&request.barrier);
                 Ok(VolumeStepResult::default())
             }
             Kind::Backup(request) => Box::pin(self.backup(&step, request, events)).await,
@@ -80,12 +81,18 @@ impl Service {
                 let containers = self.containers()?;
                 blocking(move || containers.retire_volume(&copies, request)).await
             }
+            Kind::Space(_) => {
+                let agent = self.agent.clone();
+                blocking(move || agent.make_room()).await
+            }
             Kind::Discard(request) => {
+                let agent = self.agent.clone();
                 blocking(move || {
                     if !step.operation.is_empty() {
                         copies.discard(&step.operation)?;
                     }
                     request.captures.iter().try_for_each(|volume| copies.remove_capture(volume))?;
+                    agent.trim_captures();
                     Ok(VolumeStepResult::default())
                 })
                 .await
@@ -181,7 +188,9 @@ impl Service {
 /// Returns the locks that a step needs. Repositories have restic's own.
 fn resources(operation: &str, kind: &Kind) -> BTreeSet<Resource> {
     let volumes: &[String] = match kind {
-        Kind::Probe(_) | Kind::Pull(_) | Kind::Repository(_) | Kind::Thaw(_) => return BTreeSet::new(),
+        Kind::Probe(_) | Kind::Pull(_) | Kind::Repository(_) | Kind::Thaw(_) | Kind::Space(_) => {
+            return BTreeSet::new();
+        }
         Kind::Exec(_) | Kind::Restore(_) => &[],
         Kind::Capture(request) => &request.volumes,
         Kind::Discard(request) => &request.captures,

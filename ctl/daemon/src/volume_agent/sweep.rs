@@ -1,12 +1,20 @@
-//! Removes the copies that no step will: orphaned staging directories, and captures on a disk that has filled up.
+//! Removes the copies that no step will: orphaned staging directories, and captures that exceed the budget of backups.
 
 use super::{VolumeAgent, locks::Resource};
-use proto::{aligned_timer::nap, error_chain::Chain};
+use proto::{
+    aligned_timer::nap,
+    error_chain::Chain,
+    wire::{Shortage, VolumeStepResult},
+};
 use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
+use worker::VolumeStepError;
+use worker_core::disk::{backup_room, shortage};
+use worker_files::disk_usage;
 
-const INTERVAL: Duration = Duration::from_secs(60);
+/// Short, because a capture must give way before an application fills the disk.
+const INTERVAL: Duration = Duration::from_secs(10);
 
 impl VolumeAgent {
     /// Sweeps periodically, until the future is dropped.
@@ -35,5 +43,36 @@ impl VolumeAgent {
             info!(volume, "removing a capture, because its volume is gone or its disk is full");
             self.copies.abort_capture(&volume);
         }
+        self.trim_captures();
+    }
+
+    /// Removes the captures that exceed the budget, and only logs a failure.
+    pub(super) fn trim_captures(&self) {
+        // Backups cannot have half of the free space of a disk that is half empty.
+        if self.copies.has_captures()
+            && self.copies.disk().is_ok_and(|disk| disk.bytes.available < disk.bytes.used)
+            && let Err(error) = self.make_room()
+        {
+            warn!(error = %Chain(&error), "cannot measure the space of backups");
+        }
+    }
+
+    /// Removes captures, which are only a cache, until the backups fit their budget. Returns what remains for repositories.
+    pub(super) fn make_room(&self) -> Result<VolumeStepResult, VolumeStepError> {
+        let (stored, captures) = (disk_usage(&self.repositories).unwrap_or(0), self.copies.idle_captures());
+        let mut cached: u64 = captures.iter().map(|(_, bytes)| bytes).sum();
+        for (volume, bytes) in captures {
+            if shortage(self.copies.disk()?, stored + cached) != Shortage::None
+                && let Some(_lock) = self.locks.try_lock(Resource::Volume(volume.clone()))
+            {
+                info!(volume, "removing a capture, because backups exceed their space");
+                self.copies.abort_capture(&volume);
+                cached -= bytes;
+            }
+        }
+        // Any other capture gives way once its snapshot is stored.
+        let (disk, held) = (self.copies.disk()?, stored.saturating_sub(self.copies.captured_bytes()));
+        let free_bytes = backup_room(disk, held);
+        Ok(VolumeStepResult { free_bytes, shortage: shortage(disk, held).into(), ..Default::default() })
     }
 }

@@ -104,7 +104,7 @@ impl Service {
         if ask(leader.authorize_volume_peer(request)).await?.access() != RepositoryAccess::Full {
             return Err(Status::permission_denied(format!("node {peer} may not write to volume `{volume}`")));
         }
-        let locks = self.locks.lock([Resource::Operation(operation.clone())].into()).await;
+        let locks = self.agent.locks.lock([Resource::Operation(operation.clone())].into()).await;
         let (copies, runtime, cancel) =
             (self.copies.clone(), Handle::current(), self.node.stopping().child_token());
         let _cancels_with_the_rpc = cancel.clone().drop_guard();

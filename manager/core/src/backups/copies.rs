@@ -144,8 +144,11 @@ fn lacking(
             && has_it(it)
             && !wanted.contains(&it)
     });
-    let (bucket, mut holders): (Vec<Location>, Vec<Location>) =
-        wanted.iter().copied().filter(|&it| !has_it(it)).partition(|&it| it == Location::Bucket);
+    let (bucket, mut holders): (Vec<Location>, Vec<Location>) = wanted
+        .iter()
+        .copied()
+        .filter(|&it| !has_it(it) && !snapshot.is_evicted_from(it))
+        .partition(|&it| it == Location::Bucket);
     holders.truncate(holders.len().saturating_sub(former.count()));
     holders.extend(bucket);
     holders

@@ -22,6 +22,7 @@
 //! | `damage` | replacing damaged repositories |
 //! | `data_loss` | detecting that a volume has lost its data |
 //! | `retention` | which snapshots expire |
+//! | `eviction` | which snapshots give way on a full disk |
 //! | `phases` | transitions, cancellation and failure |
 //! | `holds` | stopping the tasks of an operation's volumes |
 //! | `switch` | the switch to new data, and the retirement of old copies |
@@ -36,6 +37,7 @@ mod copies;
 mod damage;
 mod data_loss;
 mod error;
+mod eviction;
 mod holds;
 pub(crate) mod mounts;
 pub(crate) mod phases;
@@ -62,6 +64,7 @@ pub use copies::{MissingCopy, missing_copies, only_copies};
 pub use damage::{obsolete, replaceable};
 pub use data_loss::loss_warning;
 pub use error::{BackupError, ErrorKind};
+pub use eviction::evict;
 pub(crate) use holds::decide;
 pub use holds::has_stopped;
 pub use mounts::{command_task, mounting_services};

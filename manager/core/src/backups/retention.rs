@@ -33,7 +33,10 @@ pub fn expired(state: &State, set: &BackupSet, location: Location, now: Timestam
         it == location || (!is_destination && !set.is_damaged(it) && is_reachable(state, it))
     };
     let is_held = |it: &Snapshot| it.locations.contains(&location);
-    expired_among(state, set, now, &is_held, &|it| it.locations.iter().any(counts))
+    let mut ids = expired_among(state, set, now, &is_held, &|it| it.locations.iter().any(counts));
+    let evicted = set.snapshots.iter().filter(|it| it.awaits_eviction(location) && !ids.contains(&it.id));
+    ids.extend(Vec::from_iter(evicted.map(|it| it.id.clone())));
+    ids
 }
 
 /// Returns the snapshots with a good copy that no repository would expire, newest first.

@@ -202,6 +202,11 @@ fn maintenance_due(state: &State, set: &BackupSet, now: Timestamp) -> Option<Tim
     let most_expired =
         maintainable(state, set).into_iter().map(|it| expired(state, set, it, now).len()).max()?;
     let lacks_copies = || !missing_copies(state, set, now).is_empty();
+    let must_evict = || {
+        maintainable(state, set)
+            .into_iter()
+            .any(|at| !set.is_damaged(at) && set.snapshots.iter().any(|it| it.awaits_eviction(at)))
+    };
     let has_new_bucket = set.maintained_at < Some(state.backups().target_since);
     let interval = match most_expired {
         // Releases before 0.4 stored errors without a count.
@@ -211,7 +216,11 @@ fn maintenance_due(state: &State, set: &BackupSet, now: Timestamp) -> Option<Tim
                 proto::backoff::delay(RETRY_DELAY, max, retries)
             })
         }
-        _ if is_removable(state, set, now) || lacks_copies() || !replaceable(state, set).is_empty() => {
+        _ if is_removable(state, set, now)
+            || lacks_copies()
+            || must_evict()
+            || !replaceable(state, set).is_empty() =>
+        {
             REPAIR_DELAY
         }
         0 => DAY,

@@ -201,6 +201,9 @@ pub struct Snapshot {
     /// Whether no user or policy asked for it. Needs feature level 15.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_automatic: bool,
+    /// The nodes that have no space for it. It expires there, and is not copied to them. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub evicted_from: BTreeSet<NodeId>,
 }
 
 /// A copy that must not be used again under its name.

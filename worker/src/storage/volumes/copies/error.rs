@@ -71,7 +71,7 @@ pub enum VolumeStepError {
     /// A capture would use the disk's reserve.
     #[error(
         "not enough disk space to capture volume `{name}`, which needs {}: free some space on the node, keep the data \
-         directory on XFS or btrfs, or use mode `dump` or `live`",
+         directory on XFS or btrfs, use mode `dump` or `live`, or leave it out with `shoal volume update --backup off`",
         byte_size::format(*.size_bytes)
     )]
     CaptureTooLarge {

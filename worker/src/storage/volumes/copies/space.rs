@@ -4,7 +4,7 @@ use super::{Result, VolumeCopies, VolumeStepError, create_dir, disk_error};
 use crate::storage::disks::read_disk;
 use nix::sys::statfs::{BTRFS_SUPER_MAGIC, FsType, statfs};
 use std::path::Path;
-use worker_core::disk::spare_bytes;
+use worker_core::disk::{Disk, capture_bytes, spare_bytes};
 
 /// `nix` does not define it for musl.
 const XFS_SUPER_MAGIC: FsType = FsType(0x5846_5342);
@@ -14,6 +14,12 @@ impl VolumeCopies {
     pub fn free_bytes(&self) -> Result<u64> {
         create_dir(&self.volumes.named, 0o711)?;
         free_bytes(&self.volumes.named)
+    }
+
+    /// Reads the file system of the volumes.
+    pub fn disk(&self) -> Result<Disk> {
+        create_dir(&self.volumes.named, 0o711)?;
+        read_disk(&self.volumes.named).map_err(disk_error(&self.volumes.named))
     }
 
     /// Fails unless a volume's staging directory or dump may grow by more than `bytes`.
@@ -31,9 +37,14 @@ pub(super) fn free_bytes(dir: &Path) -> Result<u64> {
     read_disk(dir).map(spare_bytes).map_err(disk_error(dir))
 }
 
-/// Whether a directory's file system has only its reserve left.
+/// Returns the bytes that a capture in a directory may still use.
+pub(super) fn capture_room(dir: &Path) -> Result<u64> {
+    read_disk(dir).map(capture_bytes).map_err(disk_error(dir))
+}
+
+/// Whether a directory's file system has only the space left that captures leave to applications.
 pub(super) fn is_full(dir: &Path) -> bool {
-    matches!(free_bytes(dir), Ok(0))
+    matches!(capture_room(dir), Ok(0))
 }
 
 /// Whether a copy in a directory may share the blocks of its source.

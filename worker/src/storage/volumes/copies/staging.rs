@@ -82,6 +82,9 @@ impl VolumeCopies {
     /// Removes an operation's staging directories and dumps. Idempotent.
     pub fn discard(&self, operation: &str) -> Result<()> {
         self.mirrors().senders.retain(|(owner, _), _| owner != operation);
+        for capture in self.mirrors().captures.values_mut() {
+            capture.operation.take_if(|owner| owner == operation);
+        }
         let dir = self.operation_dir(operation)?;
         entries(&dir).iter().try_for_each(|name| self.remove_staging(operation, name))?;
         remove_tree(&dir).map_err(disk_error(&dir))
