@@ -6,6 +6,7 @@ use std::{
     collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
+    process::ExitStatus,
     time::{Duration, SystemTime},
 };
 
@@ -18,19 +19,22 @@ const MAX_LINES: usize = 16;
 const MAX_QUOTED: usize = 300;
 
 const DENIED: &[&str] = &["access denied", "access key id", "signature we calculated", "403 forbidden"];
-/// restic quotes the server's own message for a missing object.
-const MISSING: &[&str] = &["does not exist", "nosuchkey", "key not found"];
+/// restic's own findings about the stored data.
 const DAMAGED: &[&str] = &[
-    "repository contains errors",
     "ciphertext verification failed",
     "invalid data returned",
-    "loadindex returned errors",
     "unexpected file size",
     "not found in repository",
     "not found in index",
-    "is damaged",
     "file is too short",
 ];
+/// Its conclusions, which it also draws from a download that a server has refused.
+const FAILED_CHECK: &[&str] = &["repository contains errors", "loadindex returned errors", "is damaged"];
+/// Its words for a failed download. The server's own message follows, and may be anything.
+const FAILED_DOWNLOAD: &[&str] = &["load(<", "download error", "streampack", "circuit breaker"];
+/// The exit codes of restic 0.17 and later.
+const EXIT_NO_REPOSITORY: i32 = 10;
+const EXIT_WRONG_KEY: i32 = 12;
 
 /// A directory that its application changes during a backup.
 #[derive(Clone)]
@@ -135,15 +139,31 @@ impl Diagnostics {
 
     /// Fails if a request was denied. restic 0.18 exits with 0 although it could not delete its lock.
     pub fn check_access(&self) -> Result<(), ResticError> {
-        match classify(&self.lines.join("; ")) {
-            Some(error @ ResticError::Denied(_)) => Err(error),
-            _ => Ok(()),
+        let failed = self
+            .lines
+            .iter()
+            .find(|line| line.starts_with("Remove(<") || line.starts_with("error while unlocking"));
+        failed.map_or(Ok(()), |line| Err(ResticError::Denied(quote(line))))
+    }
+
+    /// Returns the error of a command that failed.
+    pub fn exit_error(&self, exit: ExitStatus) -> ResticError {
+        match exit.code() {
+            Some(EXIT_NO_REPOSITORY) => ResticError::NoRepository,
+            Some(EXIT_WRONG_KEY) => ResticError::WrongKey,
+            _ => self.error(&exit.to_string()),
         }
     }
 
-    /// Returns the error of a command that exited with `exit`.
+    /// Returns the error in a command's output, or else `exit`.
     pub fn error(&self, exit: &str) -> ResticError {
         let text = if self.lines.is_empty() { exit.to_owned() } else { self.lines.join("; ") };
+        // restic 0.14 reports a failed download only while it retries.
+        let retried = self.retries.keys().find(|request| request.starts_with("Load(<"));
+        let text = match retried {
+            Some(request) => format!("{text}; {request} failed"),
+            None => text,
+        };
         classify(&text).unwrap_or_else(|| ResticError::Failed(quote(&text)))
     }
 }
@@ -151,6 +171,9 @@ impl Diagnostics {
 fn classify(text: &str) -> Option<ResticError> {
     let lowercase = text.to_lowercase();
     let has = |phrases: &[&str]| phrases.iter().any(|phrase| lowercase.contains(phrase));
+    // A check lists the packs, so it reports a missing one in restic's words, whatever the server's are.
+    let is_missing = has(&["<data/", "pack "]) && has(&["does not exist"]);
+    let is_damaged = has(DAMAGED) || has(FAILED_CHECK) && !has(FAILED_DOWNLOAD);
     Some(if has(DENIED) {
         ResticError::Denied(quote(text))
     } else if has(&["wrong password or no key found"]) {
@@ -162,10 +185,12 @@ fn classify(text: &str) -> Option<ResticError> {
     } else if has(&["connection refused", "i/o timeout", "no such host"]) {
         // `check` reports a pack that it cannot download as an error of the repository.
         ResticError::Unavailable(quote(text))
-    } else if has(DAMAGED) && has(&["error loading snapshot"]) {
+    } else if is_damaged && has(&["error loading snapshot"]) {
         ResticError::DamagedSnapshot(quote(text))
-    } else if has(DAMAGED) || (has(&["<data/"]) && has(MISSING)) {
+    } else if is_damaged || is_missing {
         ResticError::Damaged(quote(text))
+    } else if has(FAILED_CHECK) {
+        ResticError::Unavailable(quote(text))
     } else if has(&["no snapshot found"]) {
         ResticError::NoSnapshot
     } else {
@@ -197,18 +222,30 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_pack_is_damage_in_the_words_of_any_server() {
-        for message in ["The specified key does not exist.", "NoSuchKey", "Key not found"] {
-            let error = error_of(&format!("Fatal: StreamPack: Load(<data/0e3af49519>, 43, 0): {message}"));
-            assert!(matches!(error, ResticError::Damaged(_)), "{message}");
-        }
+    fn a_failed_download_is_no_damage_unless_the_listing_lacks_the_pack() {
+        let check = |findings: &[&str]| {
+            let mut diagnostics = Diagnostics::default();
+            for line in findings.iter().chain(&["Fatal: repository contains errors"]) {
+                diagnostics.record(line, Duration::ZERO).unwrap();
+            }
+            diagnostics.error("exit status: 1")
+        };
+        let refused = "Load(<data/0e3af49519>, 43, 0) failed: Cannot download file, cap exceeded.";
+        let retried = "Load(<data/0e3af49519>, 43, 0) returned error, retrying after 1s: Slow down";
+        assert!(matches!(check(&[refused]), ResticError::Unavailable(_)));
+        assert!(matches!(check(&[retried]), ResticError::Unavailable(_)));
+        assert!(matches!(check(&["pack 0e3af495: does not exist", refused]), ResticError::Damaged(_)));
+        assert!(matches!(
+            check(&["Pack ID does not match, want 0e3af495, got 77c1b2aa"]),
+            ResticError::Damaged(_)
+        ));
     }
 
     #[test]
     fn a_key_that_cannot_delete_its_lock_lacks_access() {
         let mut diagnostics = Diagnostics::default();
         diagnostics.check_access().unwrap();
-        let line = "Remove(<lock/d02b52d5ba>) failed: client.RemoveObject: Access Denied.";
+        let line = "Remove(<lock/d02b52d5ba>) failed: client.RemoveObject: User: u is not authorized to perform this";
         diagnostics.record(line, Duration::ZERO).unwrap();
         assert!(matches!(diagnostics.check_access(), Err(ResticError::Denied(_))));
     }

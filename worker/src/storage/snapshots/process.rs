@@ -184,7 +184,7 @@ impl Restic {
         if exit.success() || (exit.code() == Some(EXIT_INCOMPLETE) && output.diagnostics.has_vanished_files) {
             Ok(output)
         } else {
-            Err(output.diagnostics.error(&exit.to_string()))
+            Err(output.diagnostics.exit_error(exit))
         }
     }
 
