@@ -10,6 +10,9 @@ use jiff::{Timestamp, civil::DateTime, tz::TimeZone};
 The writers on all nodes are frozen together, briefly. No backup policy is needed. A volume that has
 one keeps its mode, and one with the policy 'off' is left out.")]
 pub struct SnapshotArgs {
+    /// Leave out the volumes that cannot be included, instead of failing
+    #[arg(long)]
+    pub partial: bool,
     /// Stack name or ID
     pub stack: String,
 }
@@ -51,6 +54,9 @@ pub struct RestoreArgs {
     /// Return to the data that the last restore replaced
     #[arg(long, conflicts_with_all = ["snapshot", "at", "from"])]
     pub undo: bool,
+    /// Leave the volumes that cannot be restored as they are, instead of failing
+    #[arg(long)]
+    pub partial: bool,
     /// Stack name or ID
     pub stack: String,
 }

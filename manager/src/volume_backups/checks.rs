@@ -24,6 +24,28 @@ pub(super) fn space(hostname: &str, probed: &VolumeStepResult, bytes: u64) -> Re
     })
 }
 
+/// Rejects host directories whose own disks cannot take their new sizes.
+pub(super) fn directories(
+    hostname: &str,
+    probed: &VolumeStepResult,
+    sizes: &BTreeMap<String, u64>,
+) -> Result<(), Status> {
+    let mut growth = BTreeMap::<u64, u64>::new();
+    for (name, size) in sizes {
+        let Some(volume) = probed.volumes.get(name) else { continue };
+        let needed = growth.entry(volume.device).or_default();
+        *needed += size.saturating_sub(volume.size_bytes);
+        require(volume.free_bytes.is_none_or(|free| *needed <= free), || {
+            format!(
+                "not enough space on the disk of {name} on node {hostname}: the restore needs {} more, and {} is free; free some",
+                byte_size::format(*needed),
+                byte_size::format(volume.free_bytes())
+            )
+        })?;
+    }
+    Ok(())
+}
+
 /// Rejects volumes that standalone containers mount, since an operation stops only tasks.
 pub(super) fn only_tasks(hostname: &str, probed: &VolumeStepResult) -> Result<(), Status> {
     for (name, volume) in &probed.volumes {
@@ -50,6 +72,23 @@ fn require(is_met: bool, problem: impl FnOnce() -> String) -> Result<(), Status>
 mod tests {
     use super::*;
     use proto::wire::ProbedVolume;
+
+    #[test]
+    fn directories_on_one_disk_share_its_free_space() {
+        let fits = |devices: [u64; 2]| {
+            let volume =
+                |device| ProbedVolume { size_bytes: 4, device, free_bytes: Some(10), ..Default::default() };
+            let names = ["/a", "/b"].map(str::to_owned);
+            let volumes = names.clone().into_iter().zip(devices.map(volume)).collect();
+            directories(
+                "w1",
+                &VolumeStepResult { volumes, ..Default::default() },
+                &names.map(|it| (it, 14)).into(),
+            )
+            .is_ok()
+        };
+        assert_eq!([fits([1, 2]), fits([1, 1])], [true, false]);
+    }
 
     #[test]
     fn a_target_needs_restic_space_and_no_standalone_container() {

@@ -51,13 +51,18 @@ impl Driver<'_> {
 
     /// Checks that the target of a part can take its volumes, and those that it gets from other parts.
     async fn check_target(&self, parts: &[Self]) -> Result<(), Status> {
-        let (operation, mut bytes) = (&self.operation, 0);
+        let (operation, mut bytes, mut overwritten) = (&self.operation, 0, BTreeMap::new());
         for part in parts.iter().filter(|it| it.operation.target == operation.target) {
             for volume in &part.operation.volumes {
-                bytes += part.size(volume).await?;
+                let size = part.size(volume).await?;
+                bytes += size;
+                if backups::overwrites(&self.state(), &part.operation, &volume.name) {
+                    overwritten.insert(volume.name.clone(), size);
+                }
             }
         }
         let probed = self.probe_target(bytes).await?;
+        checks::directories(&hostname(&self.state(), operation.target), &probed, &overwritten)?;
         if operation.volumes.iter().any(|volume| volume.from_volume.is_none()) {
             checks::restic(&hostname(&self.state(), operation.target), &probed)?;
         }

@@ -19,7 +19,7 @@ use tonic::{Code, Status};
 /// Takes a snapshot, and prints its ID.
 pub async fn snapshot(session: &Session, args: SnapshotArgs) -> Result<(), CliError> {
     let mut operations = connect(session).await?;
-    let started = start(&operations.client, &args.stack, Kind::Snapshot(Snapshot {}))
+    let started = start(&operations.client, &args.stack, Kind::Snapshot(Snapshot {}), args.partial)
         .await
         .map_err(CliError::cluster)?;
     Ok(session.printer.line(&operations.finish(started).await?.snapshot)?)
@@ -28,7 +28,7 @@ pub async fn snapshot(session: &Session, args: SnapshotArgs) -> Result<(), CliEr
 /// Takes the snapshot of `stack deploy --snapshot`. Returns its ID, which is empty if the stack has no data yet.
 pub async fn before_deployment(session: &Session, stack: &str) -> Result<String, CliError> {
     let mut operations = connect(session).await?;
-    let id = match start(&operations.client, stack, Kind::Snapshot(Snapshot {})).await {
+    let id = match start(&operations.client, stack, Kind::Snapshot(Snapshot {}), false).await {
         Err(status) if status.code() == Code::NotFound => String::new(),
         started => operations.finish(started.map_err(CliError::cluster)?).await?.snapshot,
     };
@@ -68,12 +68,13 @@ pub async fn list(session: &Session, args: SnapshotsArgs) -> Result<(), CliError
 
 /// Restores the volumes of a stack, waits for their services, and prints their names.
 pub async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
-    let RestoreArgs { snapshot, at, from, undo, stack } = args;
+    let RestoreArgs { snapshot, at, from, undo, partial, stack } = args;
     let restore =
         Restore { snapshot: snapshot.unwrap_or_default(), at, from_stack: from.unwrap_or_default(), undo };
     let mut operations = connect(session).await?;
-    let started =
-        start(&operations.client, &stack, Kind::Restore(restore)).await.map_err(CliError::cluster)?;
+    let started = start(&operations.client, &stack, Kind::Restore(restore), partial)
+        .await
+        .map_err(CliError::cluster)?;
     let restored = operations.finish(started).await?;
     session
         .printer
@@ -88,7 +89,12 @@ async fn connect(session: &Session) -> Result<Operations<'_>, CliError> {
     Ok(operations)
 }
 
-async fn start(client: &Client, stack: &str, kind: Kind) -> Result<StartVolumeOperationResponse, Status> {
-    let request = StartStackOperationRequest { stack: stack.to_owned(), kind: Some(kind) };
+async fn start(
+    client: &Client,
+    stack: &str,
+    kind: Kind,
+    is_partial: bool,
+) -> Result<StartVolumeOperationResponse, Status> {
+    let request = StartStackOperationRequest { stack: stack.to_owned(), kind: Some(kind), is_partial };
     Ok(client.volume_backups().start_stack_operation(request).await?.into_inner())
 }

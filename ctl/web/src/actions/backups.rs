@@ -22,7 +22,8 @@ pub async fn restore_stack(api: &Api, action: &Action) -> Result<Vec<String>, St
 }
 
 async fn start(api: &Api, action: &Action, kind: stack::Kind) -> Result<Vec<String>, Status> {
-    let request = StartStackOperationRequest { stack: action.target.clone(), kind: Some(kind) };
+    let request =
+        StartStackOperationRequest { stack: action.target.clone(), kind: Some(kind), is_partial: false };
     Ok(api.start_stack_operation(request).await?.warnings)
 }
 

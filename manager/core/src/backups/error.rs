@@ -22,6 +22,8 @@ pub enum BackupError {
     Node(#[from] FindError),
     #[error(transparent)]
     Busy(#[from] Busy),
+    #[error("not all data of the stack is covered: {0}; to go on without it, pass --partial")]
+    Partial(String),
     #[error("volume {0} is outside your stacks")]
     Denied(String),
     #[error("{0} is a directory of the host: ask an admin to do this")]

@@ -120,11 +120,13 @@ pub(super) struct Planner<'a> {
     ids: &'a mut dyn IdSource,
     changes: Vec<BackupChange>,
     pub warnings: Vec<String>,
+    /// The data of a stack that its operation does not cover.
+    pub omissions: Vec<String>,
 }
 
 impl<'a> Planner<'a> {
     pub fn new(state: &'a State, user: Option<&'a User>, now: Timestamp, ids: &'a mut dyn IdSource) -> Self {
-        Self { state, user, now, ids, changes: Vec::new(), warnings: Vec::new() }
+        Self { state, user, now, ids, changes: Vec::new(), warnings: Vec::new(), omissions: Vec::new() }
     }
 
     /// Checks that the user may run an operation now, and ends those that it displaces.
@@ -135,7 +137,8 @@ impl<'a> Planner<'a> {
             if !owns(user, &volume.owner) {
                 return Err(BackupError::Denied(volume.name.clone()));
             }
-            if operation.kind.touches_volumes() {
+            // The snapshot of a stack reveals nothing, and gives nobody access to a host directory.
+            if operation.kind.touches_volumes() && (operation.stack.is_none() || operation.kind.switches()) {
                 check_access(state, user, operation.target_name(volume))?;
             }
         }

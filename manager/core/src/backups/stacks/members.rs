@@ -75,13 +75,14 @@ pub(in crate::backups) fn members<'a>(state: &'a State, stack: &str) -> Vec<Memb
     members
 }
 
-/// Returns a warning for each volume that a stack writes to, and that is not one of its members.
+/// Describes each volume that a stack writes to, and that is neither one of its members nor has the policy `off`.
 pub(super) fn omissions(state: &State, stack: &str, members: &[Member<'_>]) -> BTreeSet<String> {
     let mut warnings = BTreeSet::new();
     for copy in state.volumes().filter(|it| it.status == Status::Used && is_volume(state, it)) {
         let mut slots = mounters(state, &copy.name, copy.node);
         slots.retain(|it| stack_of(&it.spec.labels) == Some(stack));
-        if !keeps_data(&slots, &copy.name) || members.iter().any(|it| it.copy == Some(copy)) {
+        let is_off = state.backups().policies.get(&copy.name).is_some_and(|it| it.policy.cron.is_none());
+        if is_off || !keeps_data(&slots, &copy.name) || members.iter().any(|it| it.copy == Some(copy)) {
             continue;
         }
         let cause = match &copy.owner {

@@ -58,6 +58,10 @@ pub fn start_for_stack(
             planner.stack_restore(&stack, &from, options)?
         }
     };
+    if !request.is_partial && !planner.omissions.is_empty() {
+        return Err(BackupError::Partial(planner.omissions.join("; ")));
+    }
+    planner.warnings.append(&mut planner.omissions);
     if operation.volumes.len() > STACK_VOLUMES_MAX {
         return Err(BackupError::TooManyVolumes(stack));
     }
@@ -130,14 +134,14 @@ impl<'a> Planner<'a> {
         }
         for copy in members.iter().filter(|it| !it.is_off).filter_map(|it| it.copy) {
             let name = &copy.name;
-            if needs_request(state, copy) {
-                self.warnings.push(format!(
+            if needs_request(state, copy) && !state.protects_data() {
+                self.omissions.push(format!(
                     "{name} is left out, because it is outside the project: to include it from now on, run `shoal \
                      volume snapshot create {}`",
                     quote_if_needed(name)
                 ));
             } else if !is_ready(state, copy.node) && is_per_node(state, name, copy.node) {
-                self.warnings
+                self.omissions
                     .push(format!("volume {name} on node {} is left out: the node is down", copy.hostname));
             } else if copy.is_observed || copy.status != Status::Unused {
                 check_node(state, copy.node)?;
@@ -150,11 +154,11 @@ impl<'a> Planner<'a> {
                 copies.push((copy, mode));
             }
         }
-        self.warnings.extend(members::omissions(state, stack, &members));
+        self.omissions.extend(members::omissions(state, stack, &members));
         if copies.is_empty() {
-            return Err(match self.warnings.is_empty() {
+            return Err(match self.omissions.is_empty() {
                 true => BackupError::NoStackVolumes(stack.to_owned()),
-                false => BackupError::AllLeftOut(self.warnings.join("; ")),
+                false => BackupError::AllLeftOut(self.omissions.join("; ")),
             });
         }
         Ok(self.stack_snapshot(stack, &copies))

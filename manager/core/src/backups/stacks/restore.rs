@@ -12,10 +12,9 @@ use crate::{
     backups::{
         BackupError, mounting_services,
         plan::Planner,
-        policy::needs_request,
         relocation,
         restore::{divergence_warning, last_replaced, undone},
-        select::is_ready,
+        select::{check_readable, is_ready},
         sources,
         switch::replaced_name,
     },
@@ -53,11 +52,12 @@ impl<'a> Planner<'a> {
             let set = source.and_then(|it| it.set).map(|set| set.id);
             let Some(&(set, snapshot)) = choice.snapshots.iter().find(|(it, _)| Some(it.id) == set) else {
                 let name = target.name;
-                self.warnings.push(format!(
+                self.omissions.push(format!(
                     "volume {name} keeps its current data: stack {from} has no snapshot for it"
                 ));
                 continue;
             };
+            check_readable(state, self.user, set)?;
             let (volume, id) = (set.name.clone(), snapshot.id.clone());
             if snapshot.mode == BackupMode::Dump {
                 return Err(BackupError::StackDump { volume, id });
@@ -89,16 +89,16 @@ impl<'a> Planner<'a> {
         if (targets.is_empty() || stack != from) && !is_deployed(state, stack) {
             return Err(BackupError::NoStack(stack.to_owned()));
         }
-        self.warnings.extend(omissions(state, stack, &targets));
-        let is_data = |it: &Member<'_>| !it.copy.is_some_and(|copy| needs_request(state, copy));
-        sources.retain(|it| !it.is_off && is_data(it));
+        self.omissions.extend(omissions(state, stack, &targets));
+        sources.retain(|it| !it.is_off);
         targets.retain(|it| {
             let is_away = !is_ready(state, it.node) && is_per_node(state, it.name, it.node);
             if is_away {
                 let (name, node) = (it.name, hostname(state, it.node));
-                self.warnings.push(format!("volume {name} on node {node} is not restored: the node is down"));
+                self.omissions
+                    .push(format!("volume {name} on node {node} is not restored: the node is down"));
             }
-            !is_away && is_data(it)
+            !is_away
         });
         if stack == from {
             return Ok(targets.into_iter().filter(|it| !it.is_off).map(|it| (it, Some(it))).collect());
@@ -115,7 +115,7 @@ impl<'a> Planner<'a> {
         }
         for Member { name, .. } in sources {
             if pairs.iter().all(|(_, source)| source.is_none_or(|it| it.name != name)) {
-                self.warnings
+                self.omissions
                     .push(format!("volume {name} is not cloned: stack {stack} has no volume with its key"));
             }
         }
@@ -154,7 +154,7 @@ impl<'a> Planner<'a> {
                     notes.push(note);
                 }
                 None if member.is_off => {}
-                None => self.warnings.push(format!(
+                None => self.omissions.push(format!(
                     "volume {} keeps its current data: its node has no copy that the last restore replaced",
                     copy.name
                 )),

@@ -35,7 +35,10 @@ use super::{
     link, named,
     record::Record,
 };
-use crate::{OwnEvents, storage::usage};
+use crate::{
+    OwnEvents,
+    storage::{disks::read_disk, usage},
+};
 use capture::Capture;
 use error::disk_error;
 use proto::{
@@ -46,7 +49,7 @@ use std::{
     collections::BTreeMap,
     fs::{self, DirBuilder, File},
     io,
-    os::unix::fs::DirBuilderExt,
+    os::unix::fs::{DirBuilderExt, MetadataExt},
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -138,6 +141,8 @@ impl VolumeCopies {
         let dir = self.dir(name)?;
         Ok(Some(ProbedVolume {
             size_bytes: size(&data)?,
+            device: fs::metadata(&data).map_err(disk_error(&data))?.dev(),
+            free_bytes: Some(read_disk(&data).map_err(disk_error(&data))?.bytes.available),
             labels: labels_with_owner(&dir).map_err(disk_error(&dir))?.into_iter().collect(),
             ..Default::default()
         }))
