@@ -6,23 +6,32 @@ use super::{
     refusal, say,
 };
 use crate::{
-    executor::Node,
-    storage::volumes::{NamedVolumeError, TransferError},
+    executor::{
+        Node,
+        freeze::{FreezeError, while_frozen, while_stopped},
+    },
+    storage::volumes::{ExportCopy, NamedVolumeError, TransferError},
 };
 use futures::Stream;
 use proto::{
     aligned_timer::nap,
     blocking,
     error_chain::{Chain, full_chain},
-    model::{Task, TaskState},
+    model::{
+        Task, TaskState,
+        volume_backup::{DEFAULT_MAX_PAUSE, LIVE_PASSES_MAX, TARGET_PAUSE},
+    },
     wire::{
         ContainerInput, ContainerOutput, ContainerRefusal, ProgramEnded, ProgramStarted, VolumeTransfer,
         container_output::Kind,
     },
 };
 use std::{
+    error::Error,
+    io::Write,
+    path::PathBuf,
     sync::Arc,
-    time::{Duration, SystemTime},
+    time::{Duration, Instant, SystemTime},
 };
 use tokio::sync::mpsc;
 use tracing::info;
@@ -30,7 +39,7 @@ use worker_core::{
     own_task::{is_active, is_own},
     volumes::{mounts_volume, uses_volume},
 };
-use worker_files::Pieces;
+use worker_files::{END_OF_ARCHIVE, Pieces};
 
 impl Containers {
     /// Exports or imports a volume, and sends `ended` on success.
@@ -73,29 +82,38 @@ impl Containers {
 
 /// Sends a volume's archive and any warnings. Blocking.
 fn export(node: &Node, name: &str, outputs: &mpsc::Sender<ContainerOutput>) -> Result<(), TransferError> {
-    let warn = |text: String| {
-        // Fails only if the client is gone.
-        let _ = outputs.blocking_send(ContainerOutput { kind: Some(Kind::Stderr(text.into_bytes())) });
-    };
-    let warn_if_used = || -> Result<bool, TransferError> {
-        let users = users(node, name)?;
-        if !users.is_empty() {
-            warn(format!(
-                "volume `{name}` is in use by {}, so the archive may be inconsistent: stop all writers for an exact copy",
-                users.join(", ")
-            ));
+    let (names, mut archive) = ([name.to_owned()], stdout_writer(outputs));
+    let sockets = match while_stopped(node, &names, || node.volumes.export(name, None, &mut archive)) {
+        Err(FreezeError::Running(_)) => {
+            let mut copy = ExportCopy::new(&node.volumes, name);
+            let frozen = freeze_copy(node, &names, &mut copy).map_err(TransferError::Inconsistent)?;
+            node.volumes.export(name, Some(&frozen), &mut archive)?
         }
-        Ok(!users.is_empty())
+        exported => exported.map_err(|error| TransferError::Inconsistent(error.into()))??,
     };
-    let has_warned = warn_if_used()?;
-    let sockets = node.volumes.export(name, stdout_writer(outputs))?;
-    if !has_warned {
-        warn_if_used()?;
-    }
+    archive.write_all(&END_OF_ARCHIVE).and_then(|()| archive.flush()).map_err(TransferError::Stream)?;
     if sockets > 0 {
-        warn(format!("volume `{name}` has sockets, which tar cannot store: {sockets} skipped"));
+        let warning = format!("volume `{name}` has sockets, which tar cannot store: {sockets} skipped");
+        // Fails only if the client is gone.
+        let _ = outputs.blocking_send(ContainerOutput { kind: Some(Kind::Stderr(warning.into_bytes())) });
     }
     Ok(())
+}
+
+/// Copies a volume as it is at one instant, and returns the copy's directory. Blocking.
+fn freeze_copy(
+    node: &Node,
+    names: &[String],
+    copy: &mut ExportCopy,
+) -> Result<PathBuf, Box<dyn Error + Send + Sync>> {
+    for _ in 0..LIVE_PASSES_MAX {
+        let start = Instant::now();
+        copy.pass(None)?;
+        if start.elapsed() <= TARGET_PAUSE {
+            break;
+        }
+    }
+    Ok(while_frozen(node, names, DEFAULT_MAX_PAUSE, |deadline| copy.pass(Some(deadline)))?.0?)
 }
 
 /// Removes a volume that the leader has found unused by services. Terminated tasks never restart, so unlike stopped

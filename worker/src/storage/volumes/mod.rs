@@ -54,6 +54,7 @@ mod transfer;
 mod unwritten;
 
 pub use anonymous::KeepError;
+pub(crate) use copies::ExportCopy;
 pub use copies::{StepContext, VolumeCopies, VolumeStepError};
 pub(crate) use directory_mark::{DirectoryError, MarkError};
 pub use named::{NamedVolume, NamedVolumeError, NamedVolumes};

@@ -54,45 +54,11 @@ impl VolumeCopies {
         let (source, dir) = (self.data(name)?, self.dir(name)?.join(CAPTURE));
         let mut mirror = previous.unwrap_or_default().mirror;
         create_dir(&dir, 0o700)?;
-        let size_bytes = self.mirror_into(step, name, (&source, &dir), &mut mirror, is_live, deadline)?;
+        let size_bytes = mirror_into(step, name, (&source, &dir), &mut mirror, is_live, deadline)?;
         let capture =
             Capture { mirror, operation: Some(step.operation.clone()), is_complete: false, size_bytes };
         self.mirrors().captures.insert(name.to_owned(), capture);
         Ok(())
-    }
-
-    /// Runs one pass from a source to the `_data` of a directory, within the disk's reserve. Returns the size of the files.
-    pub(super) fn mirror_into(
-        &self,
-        step: &StepContext,
-        name: &str,
-        (source, dir): (&Path, &Path),
-        mirror: &mut Mirror,
-        is_live: bool,
-        deadline: Option<Instant>,
-    ) -> Result<u64> {
-        if !dir.join(DATA).exists() && !space::may_reflink(dir) {
-            let size_bytes = usage::size(source).map_err(disk_error(source))?;
-            if size_bytes >= space::capture_room(dir)? {
-                return Err(VolumeStepError::CaptureTooLarge { name: name.to_owned(), size_bytes });
-            }
-        }
-        let (until_check, is_full) = (Cell::new(0), Cell::new(false));
-        let is_cancelled = || {
-            if until_check.get() == 0 {
-                until_check.set(SPACE_CHECK_INTERVAL);
-                is_full.set(is_full.get() || space::is_full(dir));
-            }
-            until_check.set(until_check.get() - 1);
-            is_full.get() || step.cancel.is_cancelled()
-        };
-        let progress = |totals: Totals| (step.progress)(totals.size_bytes, 0);
-        let pass = Pass { is_live, deadline, is_cancelled: &is_cancelled, progress: &progress };
-        let totals =
-            mirror.pass(source, &dir.join(DATA), &dir.join(MIRROR_STATE), &pass).map_err(|error| {
-                if is_full.get() { VolumeStepError::Full(name.to_owned()) } else { mirror_error(name, error) }
-            })?;
-        Ok(totals.size_bytes)
     }
 
     /// Records that nothing wrote to a volume during the last pass.
@@ -180,4 +146,36 @@ impl VolumeCopies {
         });
         names
     }
+}
+
+/// Runs one pass from a source to the `_data` of a directory, within the disk's reserve. Returns the size of the files.
+pub(super) fn mirror_into(
+    step: &StepContext,
+    name: &str,
+    (source, dir): (&Path, &Path),
+    mirror: &mut Mirror,
+    is_live: bool,
+    deadline: Option<Instant>,
+) -> Result<u64> {
+    if !dir.join(DATA).exists() && !space::may_reflink(dir) {
+        let size_bytes = usage::size(source).map_err(disk_error(source))?;
+        if size_bytes >= space::capture_room(dir)? {
+            return Err(VolumeStepError::CaptureTooLarge { name: name.to_owned(), size_bytes });
+        }
+    }
+    let (until_check, is_full) = (Cell::new(0), Cell::new(false));
+    let is_cancelled = || {
+        if until_check.get() == 0 {
+            until_check.set(SPACE_CHECK_INTERVAL);
+            is_full.set(is_full.get() || space::is_full(dir));
+        }
+        until_check.set(until_check.get() - 1);
+        is_full.get() || step.cancel.is_cancelled()
+    };
+    let progress = |totals: Totals| (step.progress)(totals.size_bytes, 0);
+    let pass = Pass { is_live, deadline, is_cancelled: &is_cancelled, progress: &progress };
+    let totals = mirror.pass(source, &dir.join(DATA), &dir.join(MIRROR_STATE), &pass).map_err(|error| {
+        if is_full.get() { VolumeStepError::Full(name.to_owned()) } else { mirror_error(name, error) }
+    })?;
+    Ok(totals.size_bytes)
 }

@@ -14,6 +14,7 @@ mod capture;
 mod commit;
 mod dump;
 mod error;
+mod export;
 #[cfg(test)]
 mod host_tests;
 mod in_place;
@@ -27,6 +28,7 @@ mod tracked_files;
 
 pub(super) use commit::{clear, initialize};
 pub use error::VolumeStepError;
+pub(crate) use export::ExportCopy;
 
 use super::{
     CAPTURE, DATA, Volumes, disk_mark,

@@ -25,7 +25,8 @@ impl Fixture {
     fn send(&self, text: &str, are_others_unused: bool) {
         fs::write(create(&self.volumes, "client").join("page"), text).unwrap();
         let mut archive = tempfile::tempfile().unwrap();
-        self.volumes.export("client", &mut archive).unwrap();
+        self.volumes.export("client", None, &mut archive).unwrap();
+        archive.extend(worker_files::END_OF_ARCHIVE);
         archive.rewind().unwrap();
         let (digest, own) =
             (ContentDigest::of(Algorithm::Sha256, text.as_bytes()), archive.metadata().unwrap());

@@ -39,6 +39,8 @@ pub(crate) enum TransferError {
     Busy,
     #[error("it was removed or replaced during the export")]
     Removed,
+    #[error("containers write to it, and no consistent copy can be made; stop them, or download a snapshot")]
+    Inconsistent(#[source] Box<dyn std::error::Error + Send + Sync>),
     #[error("the archive has no entries: check the command that created it")]
     NoEntries,
     #[error("entry `{entry}` {what}, which requires the admin role")]

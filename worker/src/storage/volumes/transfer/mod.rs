@@ -28,7 +28,7 @@ use std::{
     path::{Path, PathBuf},
 };
 use tracing::warn;
-use worker_files::{END_OF_ARCHIVE, Root, remove_tree};
+use worker_files::{Root, remove_tree};
 
 const IMPORTING: &str = ".importing";
 
@@ -36,19 +36,20 @@ const IMPORTING: &str = ".importing";
 type Users<'a> = &'a dyn Fn() -> Result<Vec<String>, TransferError>;
 
 impl Volumes {
-    /// Writes a volume as an archive, and returns the number of sockets, which tar cannot store.
-    pub(crate) fn export(&self, name: &str, mut to: impl Write) -> Result<u64, TransferError> {
+    /// Writes the entries of a volume's archive, from the volume itself or from a copy of it. Returns the number of sockets, which
+    /// tar cannot store. The caller ends the archive.
+    pub(crate) fn export(
+        &self,
+        name: &str,
+        copy: Option<&Path>,
+        mut to: impl Write,
+    ) -> Result<u64, TransferError> {
         let data = self.local_dir(name)?.join(DATA);
         let inode = || fs::metadata(&data).map(|found| found.ino()).ok();
         let before = inode().ok_or(TransferError::NotFound)?;
-        let root = Root::open(&data)?;
-        let sockets = root.export(&mut to)?;
+        let sockets = Root::open(copy.unwrap_or(&data))?.export(&mut to)?;
         // The walk skips files that vanish, so it does not notice a `volume rm`.
-        if inode() != Some(before) {
-            return Err(TransferError::Removed);
-        }
-        to.write_all(&END_OF_ARCHIVE).and_then(|()| to.flush()).map_err(TransferError::Stream)?;
-        Ok(sockets)
+        if inode() == Some(before) { Ok(sockets) } else { Err(TransferError::Removed) }
     }
 
     /// Atomically creates a volume from an archive, or fills an empty one. `unprivileged` rejects device files and

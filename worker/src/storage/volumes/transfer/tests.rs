@@ -32,7 +32,8 @@ impl TestNode {
 
     fn export(&self) -> Vec<u8> {
         let mut archive = Vec::new();
-        self.volumes.export("source", &mut archive).unwrap();
+        self.volumes.export("source", None, &mut archive).unwrap();
+        archive.extend(worker_files::END_OF_ARCHIVE);
         archive
     }
 
