@@ -72,7 +72,7 @@ impl Driver<'_> {
         let snapshot = Snapshot {
             created_at,
             pause_ms: captured.inspect_err(|status| self.note_overrun(status))?,
-            is_pinned: !self.operation.is_scheduled,
+            is_pinned: !self.operation.is_scheduled || self.operation.precedes_release(),
             ..Snapshot::default()
         };
         self.advance(Phase::Storing).await?;

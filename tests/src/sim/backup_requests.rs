@@ -34,6 +34,7 @@ impl World {
         ));
         let options = Options { is_ordered: true, ..Options::default() };
         let deployment = Deployment {
+            snapshot: None,
             replaced: Default::default(),
             spec,
             contents: Vec::new(),

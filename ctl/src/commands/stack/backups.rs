@@ -42,6 +42,28 @@ pub async fn before_deployment(session: &Session, stack: &str) -> Result<String,
     Ok(id)
 }
 
+/// Prints the outcome of the automatic snapshot before a release. `status` also reports a failure, so one of this query is ignored.
+pub async fn report_automatic(
+    session: &Session,
+    client: &Client,
+    stack: &str,
+    release: &Release,
+    is_quiet: bool,
+) {
+    let request = ListVolumeBackupsRequest { stack: stack.to_owned(), ..Default::default() };
+    let Ok(listed) = client.volume_backups().list_volume_backups(request).await else { return };
+    let Release { number, snapshot, .. } = release;
+    match listed.get_ref().operations.iter().find(|it| it.kind == "snapshot" && it.snapshot == *snapshot) {
+        Some(failed) if !failed.error.is_empty() => {
+            session.printer.warning(&format!("the snapshot before release {number} failed: {}", failed.error))
+        }
+        Some(_) if !is_quiet => {
+            session.printer.note(&format!("Snapshot {snapshot} has the data from before release {number}"))
+        }
+        _ => {}
+    }
+}
+
 /// Prints the command that returns the data to where a rollback returns the services. It is advisory, so a failure is ignored.
 pub async fn suggest_restore(session: &Session, client: &Client, stack: &str, rollback: &Release) {
     let all = release::list(client, stack).await.unwrap_or_default();

@@ -141,6 +141,9 @@ async fn follow(
     let wait =
         Wait { session, spec: &spec, services: &applied.services, args: &args.wait, rollback_on_failure };
     let mut result = wait.run(&mut client, &mut applied.release).await;
+    if let Some(release) = applied.release.as_ref().filter(|it| !args.snapshot && !it.snapshot.is_empty()) {
+        backups::report_automatic(session, &client, &spec.name, release, args.wait.quiet).await;
+    }
 
     if rollback_on_failure
         && let Err(CliError::StackNotConverged(error)) = &mut result

@@ -41,7 +41,7 @@ pub(super) fn is_automatic(state: &State, name: &str, node: NodeId) -> bool {
 
 /// Returns whether the snapshot that a part of an operation takes of a volume is automatic.
 pub fn takes_automatic(state: &State, operation: &Operation, name: &str) -> bool {
-    operation.is_scheduled && is_automatic(state, name, operation.source)
+    operation.precedes_release() || operation.is_scheduled && is_automatic(state, name, operation.source)
 }
 
 /// Returns whether a copy's snapshots are taken alone and less often, because the last one exceeded the pause or the space.

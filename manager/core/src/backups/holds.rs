@@ -36,6 +36,9 @@ const FINAL_PASS_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 pub(super) const RENAME_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long one volume may delay the scheduled snapshot of its stack. After that, each is taken separately.
 const STACK_CAPTURE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// How long a release waits for its snapshot to begin, and then for the capture.
+const RELEASE_QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
+const RELEASE_CAPTURE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// Returns the tasks that must stop for an operation, with duplicates.
 pub(super) fn held_tasks<'a>(state: &'a State, operation: &Operation) -> Vec<&'a Task> {
@@ -149,6 +152,10 @@ fn time_limit(state: &State, operation: &Operation) -> Option<(Duration, BackupE
     let timed_out = || BackupError::TimedOut(target_names(state, operation));
     match operation.phase {
         _ if operation.rolls_forward() => None,
+        Phase::Queued if operation.precedes_release() => {
+            Some((RELEASE_QUEUE_TIMEOUT, BackupError::Invalid("another operation was using the volumes")))
+        }
+        Phase::Running if operation.precedes_release() => Some((RELEASE_CAPTURE_TIMEOUT, timed_out())),
         Phase::Running if operation.is_scheduled && operation.stack.is_some() => {
             Some((STACK_CAPTURE_TIMEOUT, timed_out()))
         }

@@ -72,14 +72,14 @@ pub use phases::{
     abandon_operations, advance, cancel, finish, may_begin, needs_after_hook, nodes_with_leftovers,
     record_discarded,
 };
-pub use plan::{Planned, start};
+pub use plan::{Planned, snapshot_id, start};
 pub use policy::{declare_policies, moves_with_node, policy_of, set_policy};
 pub use repositories::{destinations, maintainable, sources, update_set};
 pub use retention::{expire_with, expired};
 pub use runners::runners;
 pub use schedule::{Due, next_due};
 pub use select::{find_operation, find_snapshot, outdated_sets};
-pub use stacks::{restored_volumes, start_for_stack};
+pub use stacks::{before_release, restored_volumes, start_for_stack};
 pub use status::{describe, list, target_names};
 pub use switch::{
     bound_directory, due_retirements, overwrites, record_removed, record_renamed, replaced_name, switch,

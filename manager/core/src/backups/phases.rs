@@ -245,7 +245,10 @@ fn record_outcome(
         match operation.kind {
             // The cause may be another volume, so this one's own attempt decides.
             OperationKind::Snapshot { .. }
-                if operation.stack.is_some() && error.is_some() && operation.phase < Phase::Storing =>
+                if operation.stack.is_some()
+                    && !operation.precedes_release()
+                    && error.is_some()
+                    && operation.phase < Phase::Storing =>
             {
                 set.is_due_alone = operation.is_scheduled;
             }
@@ -259,7 +262,7 @@ fn record_outcome(
                     set.attempted_at = Some(now);
                 }
                 if let Some(taken) = set.snapshots.iter_mut().find(|it| it.id == volume.snapshot) {
-                    taken.is_pinned |= !operation.is_scheduled;
+                    taken.is_pinned |= !operation.is_scheduled || operation.precedes_release();
                     set.overruns = 0;
                     set.detect_loss(now);
                 }

@@ -22,7 +22,10 @@ use crate::{
         State, Transaction,
         derived::claims::named_sources,
         records::{
-            backups::{BackupChange, BackupSet, Operation, OperationKind, OperationVolume, Phase, Snapshot},
+            backups::{
+                BackupChange, BackupSet, Operation, OperationId, OperationKind, OperationVolume, Phase,
+                Snapshot,
+            },
             volumes::VolumeRecord,
         },
     },
@@ -45,6 +48,11 @@ const PATH_BYTES_MAX: usize = 4096;
 /// Bounds the snapshots that users take. Retention bounds the scheduled ones.
 const SNAPSHOTS_MAX: usize = 1000;
 const SNAPSHOT_ID_CHARS: usize = 12;
+
+/// Returns the ID of the snapshot that an operation takes.
+pub fn snapshot_id(operation: OperationId) -> String {
+    operation.short(SNAPSHOT_ID_CHARS)
+}
 
 /// An operation that is ready to be committed.
 #[derive(Debug, Clone)]
@@ -94,6 +102,7 @@ pub fn start(
 /// keeps the data that a snapshot would have stored.
 fn preempts(operation: &Operation, other: &Operation) -> bool {
     other.is_scheduled
+        && !other.precedes_release()
         && other.conflicts_with(operation)
         && (other.kind == OperationKind::Maintenance
             || operation.kind == OperationKind::Restore { new_name: None } && other.kind.touches_volumes())
@@ -269,7 +278,7 @@ impl<'a> Planner<'a> {
             (set.node, set.hostname, set.attempted_at) = (copy.node, copy.hostname.clone(), Some(self.now));
             (set.is_expired, set.is_due_alone, set.orphaned_at) = (false, false, None);
             set.is_unrequested = needs_request(self.state, copy) && self.state.protects_data();
-            operation.volumes.push(volume_of(&set, &operation.id.short(SNAPSHOT_ID_CHARS)));
+            operation.volumes.push(volume_of(&set, &snapshot_id(operation.id)));
             self.changes.push(BackupChange::PutSet(Box::new(set)));
             if mode == BackupMode::Stop {
                 stopped.extend(mounters(self.state, &copy.name, copy.node));

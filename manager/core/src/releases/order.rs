@@ -4,7 +4,10 @@ use super::verdict;
 pub use crate::queries::dependencies::is_step;
 use crate::{
     queries::{conditions, dependencies::unmet_dependency},
-    state::{State, records::releases::Release},
+    state::{
+        State,
+        records::{backups, releases::Release},
+    },
 };
 use proto::model::Name;
 
@@ -19,6 +22,10 @@ pub fn waiting_for(state: &State, release: &Release, service: &Name) -> Option<S
 /// Returns the reason why a service may not be updated yet.
 pub(super) fn blocker(state: &State, release: &Release, name: &Name) -> Option<String> {
     let stack = state.stack_named(&release.spec.name).filter(|_| release.options.is_ordered)?;
+    let snapshot = release.snapshot.and_then(|id| state.backups().operation(id));
+    if snapshot.is_some_and(|it| it.phase < backups::Phase::Storing) {
+        return Some("waiting for a snapshot of the stack's data".to_owned());
+    }
     let has_started = state.service_named(name).is_some_and(|service| !stack.waiting.contains(&service.id));
     if let Some(step) = earlier_step(state, release).filter(|_| has_started || is_step(&release.spec, name)) {
         return Some(format!(

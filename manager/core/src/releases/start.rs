@@ -5,13 +5,14 @@ use super::{
     order, verdict,
 };
 use crate::{
+    backups::Planned,
     requests::{
         registry_login,
         stack::{self, Action, Applied, NewIds, Selection, StackObject},
     },
     state::{
         Change, Expect, ObjectId, State, Transaction,
-        derived::health_grace::has_starting_writer,
+        derived::{claims::claims, health_grace::has_starting_writer},
         records::releases::{Options, Origin, Outcome, Phase, Progress, Release, RouteCheck},
     },
 };
@@ -36,6 +37,8 @@ pub struct Deployment {
     pub options: Options,
     /// The services whose tasks are replaced even if their spec is unchanged.
     pub replaced: BTreeSet<Name>,
+    /// The snapshot to take first, if the release may change data.
+    pub snapshot: Option<Planned>,
 }
 
 /// The start of a deployment or rollback.
@@ -56,7 +59,7 @@ pub fn deploy(
     ids: &NewIds,
     now: Timestamp,
 ) -> Result<Started, Problems> {
-    let Deployment { spec, contents, logins, origin, options, replaced } = deployment;
+    let Deployment { spec, contents, logins, origin, options, replaced, snapshot } = deployment;
     let known = state.stack_named(&spec.name);
     let latest = known.and_then(|stack| state.latest_release(stack.id));
     let selection = Selection {
@@ -116,8 +119,14 @@ pub fn deploy(
     if let Some(running) = latest.filter(|latest| repeats(&release, latest)) {
         return Ok(Started { whole, transaction: Transaction::default(), release: Some(running.number) });
     }
+    let snapshot = snapshot.filter(|_| {
+        options.is_ordered && release.origin.snapshot.is_empty() && may_change_data(state, &release)
+    });
+    release.snapshot = snapshot.as_ref().map(|it| it.operation.id);
+    let ready = if snapshot.is_some() { BTreeSet::new() } else { batch::ready(state, &release) };
     let batch = Batch { state, release: &release, contents: Some(&contents), ids, now };
-    let (Applied { mut transaction, .. }, progress) = batch.apply(&batch::ready(state, &release))?;
+    let (Applied { mut transaction, .. }, progress) = batch.apply(&ready)?;
+    transaction.changes.extend(snapshot.into_iter().flat_map(|it| it.transaction.changes));
     let mut number = latest.map_or(0, |latest| latest.number) + 1;
     if let Some(stack) = known.filter(|_| latest.is_none()) {
         transaction
@@ -126,6 +135,17 @@ pub fn deploy(
         number += 1;
     }
     Ok(started(state, whole, transaction, Release { number, progress, ..release }))
+}
+
+/// Returns whether a release runs a step, or changes the image of a service that writes data.
+fn may_change_data(state: &State, release: &Release) -> bool {
+    let mut changed =
+        release.spec.services.iter().map(|one| &one.spec).filter(|it| release.withholds(&it.name));
+    changed.any(|spec| {
+        let has_other_image = |it: &Arc<Service>| it.spec.task.container.image != spec.task.container.image;
+        order::is_step(&release.spec, &spec.name)
+            || claims(spec).next().is_some() && state.service_named(&spec.name).is_some_and(has_other_image)
+    })
 }
 
 /// Adds a release to the transaction that starts it.
@@ -158,6 +178,7 @@ pub(super) fn record(state: &State, spec: Arc<StackSpec>, now: Timestamp) -> Rel
         reruns: BTreeSet::new(),
         awaited_tasks: BTreeSet::new(),
         progress: Progress::default(),
+        snapshot: None,
     }
 }
 

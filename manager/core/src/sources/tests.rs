@@ -130,6 +130,7 @@ impl Cluster {
         let ids = self.0.stack_ids(&builder);
         let user = proof.and_then(|proof| authz::find(&self.0.state, proof));
         let deployment = Deployment {
+            snapshot: None,
             replaced: Default::default(),
             spec: builder.build(),
             contents: Vec::new(),

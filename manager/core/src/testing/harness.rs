@@ -390,6 +390,7 @@ impl TestHarness {
         let ids = self.stack_ids(&stack);
         let (spec, contents) = self.resolve_secrets(stack, &ids);
         let deployment = Deployment {
+            snapshot: None,
             spec,
             contents,
             logins: Default::default(),

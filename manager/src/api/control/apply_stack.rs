@@ -196,7 +196,10 @@ impl ControlService {
         let images = spec.services.iter().map(|one| requested_image(&one.spec, &request.logins)).collect();
         let (logins, origin) = (request.logins.clone(), request.origin.clone());
         let replaced = rest.replaced_services.iter().filter_map(|name| name.parse().ok()).collect();
-        let deployment = Deployment { spec, contents, logins, origin, options: request.options, replaced };
+        let snapshot =
+            manager_core::backups::before_release(&state, stack.as_str(), Clock::wall(), &mut RandomIds);
+        let deployment =
+            Deployment { spec, contents, logins, origin, options: request.options, replaced, snapshot };
         let started = deploy(&state, deployment, &ids, self.clock.now()).map_err(of_refusals)?;
         let mut volumes = declared;
         volumes.changes.extend(backup_policies.changes.iter().cloned().chain(replicated.changes));

@@ -158,7 +158,9 @@ pub(super) fn view(state: &State, release: &Release) -> wire::Release {
         ended_at: release.progress.end.as_ref().map_or(0, |(at, _)| at.0),
         commit: release.origin.commit.clone(),
         message: release.origin.message.clone(),
-        snapshot: release.origin.snapshot.clone(),
+        snapshot: release
+            .snapshot
+            .map_or_else(|| release.origin.snapshot.clone(), manager_core::backups::snapshot_id),
         restores: release.restores.unwrap_or(0),
         services: release.spec.services.iter().map(service).collect(),
         failure: failure.map(|failure| wire::ReleaseFailure {

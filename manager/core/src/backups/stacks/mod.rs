@@ -9,8 +9,11 @@ pub(super) use members::{members, snapshots};
 
 use super::{
     BackupError, Planned,
+    automatic::is_unfit,
+    cancel,
     plan::Planner,
     policy::needs_request,
+    policy_of,
     select::{check_node, is_ready, owns},
 };
 use crate::{
@@ -18,7 +21,7 @@ use crate::{
     state::{
         State,
         records::{
-            backups::{Operation, Part, StackScope},
+            backups::{Operation, OperationKind, Part, StackScope},
             volumes::{Owner, Status, VolumeRecord},
         },
     },
@@ -67,6 +70,35 @@ pub fn start_for_stack(
     }
     operation.parts().iter().try_for_each(|part| check_node(state, part.target))?;
     planner.admit(operation)
+}
+
+/// Plans the snapshot before a release, of the stack's volumes that have a schedule and can be taken now.
+pub fn before_release(state: &State, stack: &str, now: Timestamp, ids: &mut dyn IdSource) -> Option<Planned> {
+    let mode_of = |copy: &VolumeRecord| {
+        let policy = policy_of(state, &copy.name, copy.node).filter(|it| it.cron.is_some())?;
+        let is_taken = copy.status != Status::Unused && is_ready(state, copy.node) && !is_unfit(state, copy);
+        is_taken.then_some(policy.mode)
+    };
+    let members = members(state, stack);
+    let copies = Vec::from_iter(members.iter().filter_map(|it| Some((it.copy?, mode_of(it.copy?)?))));
+    if !(1..=STACK_VOLUMES_MAX).contains(&copies.len())
+        || !state.protects_data()
+        || state.backups().is_standby
+    {
+        return None;
+    }
+    let mut planner = Planner::new(state, None, now, ids);
+    let mut operation = Operation { is_scheduled: true, ..planner.stack_snapshot(stack, &copies) };
+    operation.stack.get_or_insert_default().precedes_release = true;
+    let mut planned = planner.finish(operation);
+    for other in state
+        .backups()
+        .active()
+        .filter(|it| it.kind == OperationKind::Maintenance && it.conflicts_with(&planned.operation))
+    {
+        planned.transaction.changes.extend(cancel(state, other.id, now).ok()?.changes);
+    }
+    Some(planned)
 }
 
 /// Returns the names of the volumes whose snapshots a request would restore.

@@ -1,5 +1,6 @@
 //! The stored form of releases.
 
+use super::volume_operations::OperationId;
 use proto::model::{
     Name, NetworkId, Payload, PayloadId, PersonId, RegistryLogin, StackSpec, TaskId, Timestamp,
 };
@@ -39,6 +40,9 @@ pub struct Release {
     pub awaited_tasks: BTreeSet<TaskId>,
     /// How far it has come.
     pub progress: Progress,
+    /// The automatic snapshot that its updates wait for. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<OperationId>,
 }
 
 /// Who started a release, and why.

@@ -59,6 +59,9 @@ pub struct StackScope {
     pub supersedes: Option<OperationId>,
     /// The nodes whose leftovers have been discarded.
     pub discarded_on: BTreeSet<NodeId>,
+    /// Whether it is the automatic snapshot for which a release waits. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub precedes_release: bool,
 }
 
 /// What the volumes in one part of an operation have in common.
@@ -147,6 +150,11 @@ pub enum Phase {
 }
 
 impl Operation {
+    /// Returns whether it is the automatic snapshot for which a release waits.
+    pub fn precedes_release(&self) -> bool {
+        self.stack.as_ref().is_some_and(|it| it.precedes_release)
+    }
+
     /// Returns whether it has succeeded or failed.
     pub fn is_finished(&self) -> bool {
         self.phase == Phase::Finished
