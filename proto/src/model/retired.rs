@@ -68,6 +68,12 @@ impl<'a> Retired<'a> {
         time.split('-').map(digits).eq([8, 6, 3].map(Some)).then_some(Self { volume, reason, time })
     }
 
+    /// Returns when it was retired, to the second.
+    pub fn retired_at(self) -> Option<Timestamp> {
+        let time = jiff::civil::DateTime::strptime("%Y%m%d-%H%M%S", self.time.rsplit_once('-')?.0).ok()?;
+        Some(Timestamp(jiff::tz::Offset::UTC.to_timestamp(time).ok()?.as_millisecond()))
+    }
+
     /// Returns whether it is a copy of a volume or host path.
     pub fn is_of(self, volume: &str) -> bool {
         self.volume == storage_name(volume)
@@ -100,6 +106,7 @@ mod tests {
             let name = Reason::ALL[reason].name(&volume, Timestamp(at));
             let parsed = Retired::parse(&name).unwrap();
             prop_assert!(parsed.is_of(&volume) && parsed.reason == Reason::ALL[reason]);
+            prop_assert_eq!(parsed.retired_at(), Some(Timestamp(at - at % 1000)));
         }
     }
 }

@@ -8,10 +8,10 @@ use crate::{
     error::CliError,
     output::{listing, releases, stack_snapshots},
 };
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt};
 use proto::wire::{
     GetStackRequest, ListVolumeBackupsRequest, Release, StartStackOperationRequest,
-    StartVolumeOperationResponse,
+    StartVolumeOperationResponse, VolumeOperation,
     start_stack_operation_request::{Kind, Restore, Snapshot},
 };
 use tonic::{Code, Status};
@@ -91,6 +91,7 @@ pub async fn list(session: &Session, args: SnapshotsArgs) -> Result<(), CliError
 /// Restores the volumes of a stack, waits for their services, and prints their names.
 pub async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
     let RestoreArgs { snapshot, at, from, undo, partial, stack } = args;
+    let is_clone = from.is_some();
     let restore =
         Restore { snapshot: snapshot.unwrap_or_default(), at, from_stack: from.unwrap_or_default(), undo };
     let mut operations = connect(session).await?;
@@ -101,9 +102,33 @@ pub async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliErro
     session
         .printer
         .note(&format!("Restored the volumes of stack {} on {}", restored.stack, restored.hostname));
+    if is_clone {
+        await_steps(session, &operations.client, &restored).await?;
+    }
     operations.await_services(&restored).await?;
     project_delivery::verify_matching(session, |spec| restored.services.contains(&spec.name)).await?;
     Ok(restored.volumes.iter().try_for_each(|name| session.printer.line(name))?)
+}
+
+/// Waits for the release that runs the stack's steps on cloned data, if there is one.
+async fn await_steps(session: &Session, client: &Client, cloned: &VolumeOperation) -> Result<(), CliError> {
+    let stack = &cloned.stack;
+    let mut latest = release::list(client, stack)
+        .await
+        .map_err(CliError::cluster)?
+        .pop()
+        .filter(|it| it.created_at >= cloned.started_at);
+    let mut updates = release::updates(session, client.clone(), stack, latest.clone());
+    while let Some(update) = updates.next().await {
+        latest = Some(update?.1);
+    }
+    match latest.and_then(|it| it.failure) {
+        Some(failure) => Err(CliError::cluster(Status::aborted(format!(
+            "the data was cloned, but {} failed on it: {}; see 'shoal service logs {0}'",
+            failure.service, failure.reason
+        )))),
+        None => Ok(()),
+    }
 }
 
 async fn connect(session: &Session) -> Result<Operations<'_>, CliError> {

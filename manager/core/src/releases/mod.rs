@@ -11,6 +11,7 @@
 //! | `verdict` | whether an updated service has succeeded or failed |
 //! | `route_check` | whether a release has raised the 5xx responses of its stack's routes |
 //! | `drive` | the leader's next change to a running release |
+//! | `unseen_steps` | which steps run again on restored data |
 //! | `rollback` | what restores an earlier release |
 
 mod batch;
@@ -21,6 +22,7 @@ mod route_check;
 mod start;
 #[cfg(test)]
 mod tests;
+mod unseen_steps;
 mod verdict;
 
 pub(crate) use drive::decide;
@@ -28,3 +30,4 @@ pub use order::{is_step, waiting_for};
 pub use rollback::{RollbackError, rollback};
 pub use route_check::RouteRates;
 pub use start::{Deployment, Started, deploy};
+pub(crate) use unseen_steps::after_restore;

@@ -2,7 +2,9 @@
 
 use super::{
     batch::{self, Batch},
-    order, verdict,
+    order,
+    unseen_steps::is_unseen,
+    verdict,
 };
 use crate::{
     backups::Planned,
@@ -234,11 +236,13 @@ fn repeats(new: &Release, latest: &Release) -> bool {
         && new.progress.services.keys().all(|name| !new.withholds(name) || latest.withholds(name))
 }
 
-/// Returns the steps that have not succeeded with their current spec, and the jobs that failed in the last release.
+/// Returns the steps that have not succeeded with their current spec on the current data, and the jobs that failed in the last release.
 fn reruns(state: &State, spec: &StackSpec, latest: Option<&Release>, options: Options) -> BTreeSet<Name> {
     let runs_again = |service: &&Service| {
         let name = &service.spec.name;
-        if !options.is_ordered
+        if options.is_ordered && order::is_step(spec, name) && is_unseen(state, service) {
+            true
+        } else if !options.is_ordered
             || !verdict::runs_once(spec, &service.spec)
             || verdict::has_completed(state, service)
         {

@@ -55,6 +55,7 @@ impl State {
                 }
             }
             BackupChange::Replication(change) => self.change_replication(change)?,
+            BackupChange::SetUnseenSteps(steps) => backups.unseen_steps.clone_from(steps),
             BackupChange::SetStandby(is_standby) => backups.is_standby = *is_standby,
             BackupChange::HoldServices(holds) => backups.holds_services = *holds,
             BackupChange::AwaitRestore { set, is_awaited: true } => _ = backups.awaiting_restore.insert(*set),

@@ -9,7 +9,8 @@ use super::{
     volumes::{Owner, VolumeRecord},
 };
 use proto::model::{
-    BackupMode, BackupPolicy, BackupTarget, Id, NodeId, Timestamp, host_path::storage_name, id::Kind,
+    BackupMode, BackupPolicy, BackupTarget, Id, NodeId, ServiceId, Timestamp, host_path::storage_name,
+    id::Kind,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -52,6 +53,9 @@ pub struct VolumeBackups {
     /// Replicated volumes. Needs feature level 14.
     #[serde(default, skip_serializing_if = "Replication::is_unused")]
     pub replication: Replication,
+    /// The steps that restored data has not seen, each with the task version that has completed. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unseen_steps: BTreeMap<ServiceId, u64>,
 }
 
 /// A policy with its origin.
@@ -271,6 +275,8 @@ pub enum BackupChange {
     },
     /// Changes [`VolumeBackups::replication`]. Needs feature level 14.
     Replication(ReplicationChange),
+    /// Sets [`VolumeBackups::unseen_steps`].
+    SetUnseenSteps(BTreeMap<ServiceId, u64>),
 }
 
 impl VolumeBackups {
