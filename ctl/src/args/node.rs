@@ -67,7 +67,7 @@ pub struct PsArgs {
 The host needs systemd, and the user must be root or able to run sudo without a password.
 For a host that is already a node, the command upgrades Shoal or changes nothing.")]
 pub struct AddArgs {
-    /// Role of a new node: worker or manager [default: worker]
+    /// Role of a new node: worker or manager [default: worker; a terminal offers to protect a single manager]
     #[arg(long)]
     pub role: Option<String>,
     /// Address that a new node advertises to other nodes (ADDRESS[:PORT]) [default: behind NAT, that of DESTINATION;

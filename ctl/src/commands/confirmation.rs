@@ -15,6 +15,17 @@ pub fn ask(printer: &Printer, question: &str) -> Result<(), CliError> {
     if agreed { Ok(()) } else { Err(CliError::Declined) }
 }
 
+/// Offers something in a terminal, where an empty line accepts it. Elsewhere it is declined.
+pub fn offer(printer: &Printer, question: &str) -> Result<bool, CliError> {
+    if !io::stdin().is_terminal() {
+        return Ok(false);
+    }
+    printer.aside(format!("{question} [Y/n] "));
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer).map_err(CliError::Answer)?;
+    Ok(answer == "\n" || agreed(answer.as_bytes()).map_err(CliError::Answer)?)
+}
+
 /// Builds the prompt of a prune. `subject` directly follows "This will remove".
 pub fn prune_question(subject: &str, filters: &[String]) -> String {
     let mut text = format!("WARNING! This will remove{subject}\n");

@@ -214,6 +214,39 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
         Ok(Response::new(wire::SetBackupTargetResponse {}))
     }
 
+    async fn set_state_holder(
+        &self,
+        request: Request<wire::SetStateHolderRequest>,
+    ) -> Result<Response<wire::SetStateHolderResponse>, Status> {
+        let (author, node) = (author_of(&request)?, request.into_inner().node);
+        let state = self.state().await?;
+        let (holder, transaction) = backups::cluster_copy::set_holder(&state, &node).map_err(of_backup)?;
+        let former = state.backups().state_holder.as_ref().map(|it| it.node);
+        if holder == former {
+            return Ok(Response::default());
+        }
+        if let Some(holder) = holder {
+            // It may have the backups of a cluster that it was in before.
+            self.bucket.release(holder).await?;
+        }
+        let action = if node.is_empty() {
+            "remove the holder of the state's backups".to_owned()
+        } else {
+            format!("make node {node} hold the state's backups and their key")
+        };
+        self.commit(&author, transaction, action).await?;
+        let mut warnings = Vec::new();
+        if let Some(former) = former
+            && let Err(status) = self.bucket.release(former).await
+        {
+            warnings.push(format!(
+                "the former holder still has the backup key: {}; erase its directory backup-keys",
+                status.message()
+            ));
+        }
+        Ok(Response::new(wire::SetStateHolderResponse { warnings }))
+    }
+
     async fn resume_backups(
         &self,
         request: Request<wire::ResumeBackupsRequest>,

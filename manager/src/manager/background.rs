@@ -20,6 +20,7 @@ impl Components {
         tasks.spawn(follow_addresses(store.clone(), addresses.clone()));
         tasks.spawn(autolock::keep_always(store.clone(), config.vault.clone()));
         tasks.spawn(backup::write_always(store.clone(), Folder::new(config.backup_dir.clone())));
+        tasks.spawn(backup::store_key_always(store.clone(), config.backup_keys.clone()));
         tasks.spawn(self.stale_generation_check(successor).watch());
         tasks.spawn(hub.clone().follow(store.clone(), store.changes(), self.clock));
         tasks.spawn(events.clone().follow(store.steps(), store.snapshot(), leadership.clone(), self.clock));

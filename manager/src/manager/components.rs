@@ -77,9 +77,9 @@ impl Components {
         let volumes = VolumeRefresh { store: store.clone(), sizes: VolumeSizes::default(), queries };
         let steps = Steps::new(store.clone(), config.credentials.clone(), images.clone());
         Self {
-            volume_backups: VolumeBackups::new(volumes.clone(), steps, clock),
+            volume_backups: VolumeBackups::new(volumes.clone(), steps.clone(), clock),
             replication: Replication::new(store.clone(), hub.clone(), images.clone()),
-            bucket: Bucket::new(clock, config.bucket.clone()),
+            bucket: Bucket::new(clock, config.bucket.clone(), steps),
             logs: LogBroker::default(),
             questions: NetworkQuestions::default(),
             events: EventLog::default(),

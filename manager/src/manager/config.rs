@@ -18,6 +18,8 @@ pub struct ManagerConfig {
     pub data_dir: PathBuf,
     /// The directory of its backups.
     pub backup_dir: PathBuf,
+    /// Where it keeps their key.
+    pub backup_keys: crate::recovery::backup::KeyFiles,
     /// Holds the key that encrypts the log and snapshots.
     pub vault: Vault,
     /// Its node.

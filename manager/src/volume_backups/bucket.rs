@@ -1,6 +1,6 @@
-//! The leader's work on the bucket: its settings, the copies of the cluster state, and the recovery from it.
+//! The leader's work on the bucket and the holder: their settings, the copies of the cluster state, and the recovery from it.
 
-use super::repositories::password;
+use super::{Steps, repositories::password, steps::repository_step};
 use crate::{
     clock::{Clock, RandomIds},
     consensus::store::{ProposeError, Store},
@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use manager_core::{
     backups::{
         CheckPart,
-        cluster_copy::{self, Schedule, writable_target},
+        cluster_copy::{self, Keeper, Schedule},
         recovery, transaction,
     },
     cluster::backups::{begin, set_key},
@@ -25,11 +25,12 @@ use manager_core::{
 };
 use proto::{
     aligned_timer::nap,
-    model::{BackupTarget, Timestamp},
+    model::{BackupTarget, NodeId, Timestamp},
     wire::{
-        self, ResticRepository, ResticSnapshot,
+        self, ResticRepository, ResticSnapshot, VolumeStep,
         repository_step::{Check, Forget, Init, Kind, List},
         restic_repository::Location,
+        volume_step::{self, HoldKey},
     },
 };
 use std::{sync::Arc, time::Duration};
@@ -37,6 +38,7 @@ use tokio::{task::spawn_blocking, time::timeout};
 use tonic::Status;
 use tracing::{debug, info, warn};
 
+const CLUSTER_PATH: &str = "cluster";
 const TICK: Duration = Duration::from_secs(1);
 const PRUNE_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// Ends a copy that hangs, which would block all later ones.
@@ -62,17 +64,21 @@ pub trait BucketClient: Send + Sync {
 }
 
 /// Returns the repository of the cluster state.
-pub fn cluster_repository(target: &BackupTarget, key: &BackupKey) -> ResticRepository {
-    let location = Some(Location::Bucket(target.into()));
-    ResticRepository { path: "cluster".to_owned(), password: key.to_string(), location }
+pub fn cluster_repository(location: Location, key: &BackupKey) -> ResticRepository {
+    ResticRepository { path: CLUSTER_PATH.to_owned(), password: key.to_string(), location: Some(location) }
 }
 
-/// Returns the repository of a volume in the bucket.
-pub fn volume_repository(target: &BackupTarget, key: &BackupKey, set: &BackupSet) -> ResticRepository {
+/// Returns the repository of a volume. `recorded` is the same location, as the state has it.
+pub fn volume_repository(
+    location: Location,
+    key: &BackupKey,
+    set: &BackupSet,
+    recorded: backups::Location,
+) -> ResticRepository {
     ResticRepository {
-        path: set.repository(backups::Location::Bucket),
+        path: set.repository(recorded),
         password: password(key, set.id),
-        ..cluster_repository(target, key)
+        location: Some(location),
     }
 }
 
@@ -81,11 +87,12 @@ pub fn volume_repository(target: &BackupTarget, key: &BackupKey, set: &BackupSet
 pub struct Bucket {
     clock: Clock,
     client: Arc<dyn BucketClient>,
+    steps: Steps,
 }
 
 impl Bucket {
-    pub(crate) fn new(clock: Clock, client: Arc<dyn BucketClient>) -> Self {
-        Self { clock, client }
+    pub(crate) fn new(clock: Clock, client: Arc<dyn BucketClient>, steps: Steps) -> Self {
+        Self { clock, client, steps }
     }
 
     /// Tests and sets the bucket, or removes it.
@@ -117,7 +124,10 @@ impl Bucket {
         commit(store, &ensure_key).await?;
         let state = store.latest();
         let step = if state.backups().is_standby { Kind::List(List {}) } else { Kind::Init(Init {}) };
-        self.client.run(&cluster_repository(target, &key_of(&state)?), step).await.map(drop)
+        self.client
+            .run(&cluster_repository(Location::Bucket(target.into()), &key_of(&state)?), step)
+            .await
+            .map(drop)
     }
 
     /// Ends the hold, and the standby too unless `only_services` is set.
@@ -132,7 +142,12 @@ impl Bucket {
         if !only_services {
             // The restore may have used read-only credentials.
             if let Some(target) = &state.backups().target {
-                self.client.run(&cluster_repository(target, &key_of(&state)?), Kind::Init(Init {})).await?;
+                self.client
+                    .run(
+                        &cluster_repository(Location::Bucket(target.into()), &key_of(&state)?),
+                        Kind::Init(Init {}),
+                    )
+                    .await?;
             }
             changes.push(BackupChange::SetStandby(false));
         }
@@ -151,7 +166,35 @@ impl Bucket {
 
     /// Runs until it is dropped with the leadership.
     pub(crate) async fn run(&self, store: &Store) {
-        tokio::join!(self.copy_always(store), self.restore_always(store));
+        let copy_to = |keeper: fn(&State) -> Option<Keeper>| self.copy_always(store, keeper);
+        tokio::join!(
+            copy_to(Keeper::bucket),
+            copy_to(Keeper::holder),
+            self.restore_always(store),
+            self.release_promoted(store)
+        );
+    }
+
+    /// Makes a node erase the backups of the state that it holds, and their key.
+    pub(crate) async fn release(&self, holder: NodeId) -> Result<(), Status> {
+        self.steps.run(holder, volume_step::Kind::HoldKey(HoldKey { key: None })).await?;
+        self.steps.delete_repository(holder, CLUSTER_PATH.to_owned()).await
+    }
+
+    async fn release_promoted(&self, store: &Store) {
+        let mut states = store.watch();
+        while states.wait_for(|state| cluster_copy::promoted_holder(state).is_some()).await.is_ok() {
+            if let Some(holder) = cluster_copy::promoted_holder(&store.latest())
+                && store.propose(transaction(vec![BackupChange::SetStateHolder(None)])).await.is_ok()
+                && let Err(status) = self.release(holder).await
+            {
+                warn!(
+                    error = status.message(),
+                    "cannot remove the copies of the state from a promoted holder"
+                );
+            }
+            nap(TICK).await;
+        }
     }
 
     async fn restore_always(&self, store: &Store) {
@@ -167,8 +210,8 @@ impl Bucket {
         }
     }
 
-    async fn copy_always(&self, store: &Store) {
-        let (mut schedule, mut pruned_at) = (Schedule::default(), None);
+    async fn copy_always(&self, store: &Store, keeper: fn(&State) -> Option<Keeper>) {
+        let (mut schedule, mut pruned_at) = (Schedule::new(keeper), None);
         let mut states = store.watch();
         loop {
             nap(TICK).await;
@@ -180,24 +223,24 @@ impl Bucket {
                 }
                 continue;
             };
-            let mut at = state.backups().cluster_copy.at;
+            let mut at = target.copied_at(&state);
             let copy = Box::pin(self.copy(state, &target, &mut at, &mut pruned_at));
             let copied = tokio::select! {
                 biased;
                 // An interrupted restic leaves the repository consistent.
-                () = target_changed(store, &target) => continue,
+                () = keeper_changed(store, keeper, &target) => continue,
                 copied = timeout(COPY_TIMEOUT, copy) => copied,
             };
             let error = match copied {
                 Ok(result) => result.err().map(|status| status.message().to_owned()),
-                Err(_) => Some("the copy timed out: check the leader's connection to the bucket".to_owned()),
+                Err(_) => Some("the copy timed out: check the leader's network".to_owned()),
             };
             match &error {
-                Some(error) => warn!(%error, "cannot copy the cluster state to the bucket"),
-                None => info!("cluster state copied to the bucket"),
+                Some(error) => warn!(%error, to = ?target.location(), "cannot copy the cluster state"),
+                None => info!(to = ?target.location(), "cluster state copied"),
             }
             let is_copied = error.is_none();
-            let outcome = transaction(vec![BackupChange::SetClusterCopy(ClusterCopy { at, error })]);
+            let outcome = target.record(ClusterCopy { at, error });
             let is_recorded = store.propose(outcome).await.is_ok();
             schedule.record(is_copied && is_recorded, self.clock.now());
         }
@@ -207,13 +250,26 @@ impl Bucket {
     async fn copy(
         &self,
         state: Arc<State>,
-        target: &BackupTarget,
+        keeper: &Keeper,
         copied_at: &mut Option<Timestamp>,
         pruned_at: &mut Option<Timestamp>,
     ) -> Result<(), Status> {
         let (key, catalog, now) = (key_of(&state)?, state.catalog().clone(), self.clock.now());
         let kept = state.cluster().map_or(1, |cluster| cluster.spec.backups_kept as usize);
-        let repository = cluster_repository(target, &key);
+        let location = match keeper {
+            Keeper::Bucket(target) => Location::Bucket(target.into()),
+            Keeper::Holder(node) => {
+                // A worker is never locked, so its disk would reveal the key.
+                let is_locked = state.cluster().is_some_and(|cluster| cluster.spec.autolock);
+                let key = Some(if is_locked { String::new() } else { key.to_string() });
+                self.steps.run(*node, volume_step::Kind::HoldKey(HoldKey { key })).await?;
+                Location::Holder(self.steps.peer(*node)?)
+            }
+        };
+        let repository = cluster_repository(location, &key);
+        let prune = repository_step(repository.clone(), Kind::Forget(Forget::default()));
+        let _access =
+            self.steps.grants.issue(self.steps.me(), &VolumeStep { kind: Some(prune), ..Default::default() });
         let mut copies = self.client.run(&repository, Kind::List(List {})).await?;
         let at = cluster_copy::time_of_next(&state, &copies, now);
         let file = spawn_blocking(move || seal(&state, &key, at)).await;
@@ -258,9 +314,9 @@ fn key_of(state: &State) -> Result<BackupKey, Status> {
     Ok(BackupKey::of_secret(secret.ok_or_else(missing)?))
 }
 
-/// Waits until `target` is no longer the bucket to write to.
-async fn target_changed(store: &Store, target: &BackupTarget) {
+/// Waits until `current` is no longer the keeper to write to.
+async fn keeper_changed(store: &Store, keeper: fn(&State) -> Option<Keeper>, current: &Keeper) {
     let mut states = store.watch();
     // An error means that the manager is stopping.
-    let _ = states.wait_for(|state| writable_target(state) != Some(target)).await;
+    let _ = states.wait_for(|state| keeper(state).as_ref() != Some(current)).await;
 }

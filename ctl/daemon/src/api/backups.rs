@@ -4,7 +4,7 @@ use crate::{
     api::local_service::{made, to_its_end},
     node::Node,
 };
-use manager::recovery::backup::{Folder, Stored};
+use manager::recovery::backup::{Folder, Header, Stored};
 use proto::wire::{
     InitResponse, ListBackupsRequest, ListBackupsResponse, RestoreBackupRequest, RestoreFromBucketRequest,
     RestoreFromBucketResponse, StoredBackup, node_backups_server,
@@ -39,9 +39,18 @@ impl node_backups_server::NodeBackups for LocalBackups {
         request: Request<Streaming<RestoreBackupRequest>>,
     ) -> Result<Response<InitResponse>, Status> {
         let mut messages = request.into_inner();
-        let Some(RestoreBackupRequest { options: Some(options), data }) = messages.message().await? else {
+        let Some(RestoreBackupRequest { options: Some(mut options), data }) = messages.message().await?
+        else {
             return Err(Status::invalid_argument("the first message must contain the options"));
         };
+        // The restore reports an invalid header.
+        if options.key.is_empty()
+            && let Ok((header, _)) = Header::read(&data)
+        {
+            let node = self.node.clone();
+            let stored = to_its_end(async move { node.backup_key(header.cluster) }).await?;
+            options.key = stored.map(|it| it.key.to_string()).unwrap_or_default();
+        }
         let file = Box::new(MessageReader::new(data, messages));
         let node = self.node.clone();
         Ok(Response::new(made(to_its_end(async move { node.restore(file, options).await }).await?)))
@@ -52,8 +61,13 @@ impl node_backups_server::NodeBackups for LocalBackups {
         request: Request<RestoreFromBucketRequest>,
     ) -> Result<Response<RestoreFromBucketResponse>, Status> {
         let (node, request) = (self.node.clone(), request.into_inner());
-        let (cluster, at, warnings) =
-            to_its_end(async move { node.restore_from_bucket(request).await }).await?;
+        let (cluster, at, warnings) = to_its_end(async move {
+            match request.target {
+                Some(_) => Box::pin(node.restore_from_bucket(request)).await,
+                None => Box::pin(node.take_over(request.options.unwrap_or_default())).await,
+            }
+        })
+        .await?;
         Ok(Response::new(RestoreFromBucketResponse {
             cluster: Some(made(cluster)),
             created_at: at.0,

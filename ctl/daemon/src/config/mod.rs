@@ -98,6 +98,11 @@ impl DaemonConfig {
         self.data_dir.join("backups")
     }
 
+    /// The directory of the keys of those backups, which outlast its membership too.
+    pub fn backup_key_dir(&self) -> PathBuf {
+        self.data_dir.join("backup-keys")
+    }
+
     /// The directory of this node's copies of the cluster's images.
     pub fn replica_dir(&self) -> PathBuf {
         self.data_dir.join("replicas")

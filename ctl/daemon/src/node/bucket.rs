@@ -1,4 +1,4 @@
-//! Writes and reads the copies of the cluster in the bucket. Their layout is a stored format:
+//! Writes and reads the copies of the cluster in the bucket or on a holder. Their layout is a stored format:
 //!
 //! ```text
 //! _data/cluster.backup    a backup file without images
@@ -15,16 +15,22 @@ use manager::{
     recovery::backup::{self, BackupKey, Header},
     volume_backups::bucket::{BucketClient, cluster_repository, volume_repository},
 };
-use manager_core::state::{
-    State,
-    records::{backups::SetId, catalog::Catalog},
+use manager_core::{
+    backups::cluster_copy::Keeper,
+    state::{
+        State,
+        records::{
+            backups::{BackupSet, SetId},
+            catalog::Catalog,
+        },
+    },
 };
 use proto::{
     error_chain::full_chain,
-    model::BackupTarget,
     wire::{
-        RepositoryStep, ResticRepository, ResticSnapshot,
+        RepositoryStep, ResticRepository, ResticSnapshot, VolumePeer,
         repository_step::{Kind, List},
+        restic_repository::Location,
     },
 };
 use std::{
@@ -49,6 +55,17 @@ pub(super) struct ClusterCopies {
 /// The files of one copy, which are removed on drop. A node leads or restores, so it has one at a time.
 pub(super) struct Staging(PathBuf);
 
+/// A copy of the cluster that is ready to be restored.
+pub(super) struct Downloaded {
+    pub source: Keeper,
+    pub header: Header,
+    pub state: State,
+    pub staging: Staging,
+    /// The snapshots of the volumes that the source has.
+    pub listings: BTreeMap<SetId, Vec<ResticSnapshot>>,
+    pub warnings: Vec<String>,
+}
+
 impl ClusterCopies {
     pub(super) fn new(node: &Node) -> Self {
         Self {
@@ -58,39 +75,44 @@ impl ClusterCopies {
         }
     }
 
-    /// Downloads the newest copy, without writing to the bucket.
-    pub(super) async fn download(
-        &self,
-        target: &BackupTarget,
-        key: &BackupKey,
-    ) -> Result<(Header, State, Staging), Status> {
-        let repository = cluster_repository(target, key);
+    /// Reads the newest copy from the bucket or from this node, and lists the snapshots there. It writes nothing to them.
+    pub(super) async fn download(&self, source: Keeper, key: &BackupKey) -> Result<Downloaded, Status> {
+        let location = match &source {
+            Keeper::Bucket(target) => Location::Bucket(target.into()),
+            Keeper::Holder(_) => {
+                Location::Holder(VolumePeer { hostname: "this node".to_owned(), ..Default::default() })
+            }
+        };
+        let repository = cluster_repository(location.clone(), key);
         let newest = self.run(&repository, Kind::List(List {})).await?.pop().ok_or_else(|| {
-            Status::not_found(format!(
-                "{} has no copy of a cluster: use the URL that was given to `shoal swarm backup target set`",
-                target.url
-            ))
-        })?;
+Status::not_found(match &source {
+Keeper::Bucket(target) => format!("{} has no copy of a cluster: use the URL that was given to `shoal swarm backup target set`", target.url),
+Keeper::Holder(_) => "this node has not received a copy of the cluster yet: restore a file or a bucket".to_owned(),
+})
+})?;
         let staging = Staging::create(&self.directory)?;
         Box::pin(self.repositories.restore(&repository, &newest.id, &staging.0, None)).await?;
-        let (path, key) = (staging.0.join(STATE_FILE), key.clone());
-        let open = move || backup::open(&fs::read(path).map_err(backup::BackupError::Read)?, &key);
+        let (path, file_key) = (staging.0.join(STATE_FILE), key.clone());
+        let open = move || backup::open(&fs::read(path).map_err(backup::BackupError::Read)?, &file_key);
         let (header, state) = blocking(open).await?;
-        Ok((header, state, staging))
+        let mut warnings = Vec::new();
+        let repository_of =
+            |set: &BackupSet| volume_repository(location.clone(), key, set, source.location());
+        let listings = self.list_volumes(&state, &repository_of, &mut warnings).await;
+        Ok(Downloaded { source, header, state, staging, listings, warnings })
     }
 
     /// Lists the snapshots of each volume. An unreadable repository must not block the others, nor cause the restore of an
     /// older snapshot without notice.
-    pub(super) async fn list_volumes(
+    async fn list_volumes(
         &self,
         state: &State,
-        target: &BackupTarget,
-        key: &BackupKey,
+        repository_of: &(dyn Fn(&BackupSet) -> ResticRepository + Sync),
         warnings: &mut Vec<String>,
     ) -> BTreeMap<SetId, Vec<ResticSnapshot>> {
         let mut listings = BTreeMap::new();
         for set in state.backups().sets.values() {
-            let repository = volume_repository(target, key, set);
+            let repository = repository_of(set);
             match self.run(&repository, Kind::List(List {})).await {
                 Ok(listing) => _ = listings.insert(set.id, listing),
                 Err(status) => warnings.push(format!(

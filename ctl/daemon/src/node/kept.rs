@@ -7,7 +7,7 @@ use super::{Node, NodeError};
 use crate::identity::{KEY_AND_CERTIFICATE, Membership};
 use manager::recovery::autolock::{VaultError, give_database_up};
 use pki::Material;
-use proto::model::Role;
+use proto::model::{ClusterId, Role};
 use std::{fs::File, io, path::PathBuf};
 use tracing::warn;
 
@@ -30,7 +30,7 @@ impl Node {
         self.vault.take_over(&self.config.manager_dir().join("data.key"))?;
         self.vault.open()?;
         if membership.role == Role::Worker {
-            self.forget_manager()?;
+            self.forget_manager(membership.cluster)?;
         }
         Ok(self.identity.load()?)
     }
@@ -54,8 +54,9 @@ impl Node {
     }
 
     /// Removes what this node had as a manager. That it is a worker has been written down before.
-    pub(super) fn forget_manager(&self) -> Result<(), NodeError> {
+    pub(super) fn forget_manager(&self, cluster: ClusterId) -> Result<(), NodeError> {
         self.clear_manager_dir()?;
+        self.erase_manager_key(cluster)?;
         // Nobody unlocks workers.
         self.vault.release()?;
         Ok(())

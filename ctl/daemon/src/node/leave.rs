@@ -16,6 +16,11 @@ impl Node {
     /// Takes this node out of its cluster: removes its service tasks and all cluster state. Standalone containers keep
     /// running, unless `force` is set and the task store is locked or damaged.
     pub async fn leave(&self, force: bool) -> Result<(), NodeError> {
+        self.leave_cluster(force, true).await
+    }
+
+    /// Like [`Self::leave`], but notifies the managers only if `notifies` is set.
+    pub(super) async fn leave_cluster(&self, force: bool, notifies: bool) -> Result<(), NodeError> {
         let _guard = self.membership_lock.lock().await;
         let _switch = self.engine.switch.lock().await;
         let managers = self.active().as_ref().map(|active| active.parts.managers.clone());
@@ -24,7 +29,7 @@ impl Node {
             return Err(NodeError::HasReplicas);
         }
         managers.set_leaving(true);
-        if let Err(status) = say_goodbye(&managers, force).await {
+        if notifies && let Err(status) = say_goodbye(&managers, force).await {
             // With force the node leaves though nobody hears it.
             if !force {
                 managers.set_leaving(false);

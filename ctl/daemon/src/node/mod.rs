@@ -14,6 +14,7 @@
 
 pub(crate) mod agent;
 pub(crate) mod at_work;
+mod backup_keys;
 mod bucket;
 mod database_recovery;
 mod engine;
@@ -31,6 +32,7 @@ pub(crate) mod replicas;
 pub(crate) mod role_reconciler;
 mod roles;
 mod services;
+mod takeover;
 #[cfg(test)]
 mod testing;
 mod transition;
@@ -383,6 +385,7 @@ impl Node {
         ManagerConfig {
             data_dir: self.config.manager_dir(),
             backup_dir: self.config.backup_dir(),
+            backup_keys: self.backup_keys(),
             vault: self.vault.clone(),
             node: membership.node,
             raft_id: raft_id_of(membership.node, membership.incarnation),

@@ -3,7 +3,7 @@
 use super::{
     Node, NodeError, Parts,
     at_work::{at_work, others},
-    bucket::ClusterCopies,
+    bucket::{ClusterCopies, Downloaded},
     finish,
     init::{Initialized, certificate, first_node, new_membership, tokens_of},
     listen,
@@ -23,7 +23,10 @@ use manager::{
     },
 };
 use manager_core::{
-    backups::recovery::{self, Recovery},
+    backups::{
+        cluster_copy::Keeper,
+        recovery::{self, Recovery},
+    },
     state::State,
 };
 use pki::Credentials;
@@ -41,8 +44,10 @@ use tracing::{info, warn};
 
 /// How long the only manager may take to lead.
 const LEADING_TIME_MAX: Duration = Duration::from_secs(20);
+const NO_KEY: &str = "the backup key is required, and this node does not have it: pass the output of `shoal swarm backup key` \
+    in a file, or in SHOAL_BACKUP_KEY";
 const MISSING_IMAGES: &str =
-    "the bucket lacks some images: load or push those that have no copy in `shoal image ls --cluster`";
+    "the backup lacks some images: load or push those that have no copy in `shoal image ls --cluster`";
 
 /// Rejects settings for routes and the data path, because the cluster keeps its own.
 fn check_kept_settings(spec: &wire::ClusterSpec) -> Result<(), Problems> {
@@ -139,30 +144,55 @@ impl Node {
         let (key, membership) = self.read_restore_options(&options.unwrap_or_default())?;
         let target = BackupTarget::try_from(target.unwrap_or_default());
         let target = target.map_err(|error| NodeError::Bucket(error.to_string()))?;
-        let failed = |status: tonic::Status| NodeError::Bucket(status.message().to_owned());
-        let (copies, mut warnings) = (ClusterCopies::new(self), Vec::new());
-        let (header, mut state, staging) = copies.download(&target, &key).await.map_err(failed)?;
-        let listings = copies.list_volumes(&state, &target, &key, &mut warnings).await;
-        let recovery = Recovery { target, listings, nodes_lost, hold, copied_at: header.created_at };
+        let copy = self.download_copy(Keeper::Bucket(target), &key).await?;
+        let restored = Box::pin(self.restore_copy(copy, membership, nodes_lost, hold)).await;
+        restored.map_err(|error| match error {
+            NodeError::AtWork(_) => NodeError::Bucket(format!("{error}; for a drill, add --nodes-lost")),
+            other => other,
+        })
+    }
+
+    pub(super) async fn download_copy(
+        &self,
+        source: Keeper,
+        key: &BackupKey,
+    ) -> Result<Downloaded, NodeError> {
+        let downloaded = Box::pin(ClusterCopies::new(self).download(source, key)).await;
+        downloaded.map_err(|status| NodeError::Bucket(status.message().to_owned()))
+    }
+
+    /// Starts a cluster from a copy, and returns its time and warnings. The caller holds the membership lock.
+    pub(super) async fn restore_copy(
+        &self,
+        copy: Downloaded,
+        membership: Membership,
+        nodes_lost: bool,
+        hold: bool,
+    ) -> Result<(Initialized, Timestamp, Vec<String>), NodeError> {
+        let Downloaded { source, header, mut state, staging, listings, mut warnings } = copy;
+        let recovery = Recovery { source, listings, nodes_lost, hold, copied_at: header.created_at };
         let prepared = recovery::prepare(&mut state, &recovery, Clock::wall());
         warnings.extend(prepared.map_err(|error| NodeError::Bucket(error.to_string()))?);
         let catalog = state.catalog().clone();
         let store_blobs: BoxFuture<'_, Result<(), NodeError>> = Box::pin(async {
-            if !copies.import_blobs(staging, &catalog).await.map_err(failed)? {
+            let imported = ClusterCopies::new(self).import_blobs(staging, &catalog).await;
+            if !imported.map_err(|status| NodeError::Bucket(status.message().to_owned()))? {
                 warnings.push(MISSING_IMAGES.to_owned());
             }
             Ok(())
         });
-        let restored = Box::pin(self.restore_state(&header, state, membership, store_blobs)).await;
-        let restored = restored.map_err(|error| match error {
-            NodeError::AtWork(_) => NodeError::Bucket(format!("{error}; for a drill, add --nodes-lost")),
-            other => other,
-        })?;
+        let restored = Box::pin(self.restore_state(&header, state, membership, store_blobs)).await?;
         Ok((restored, header.created_at, warnings))
     }
 
     /// Returns the backup key, and a new membership with the requested addresses.
-    fn read_restore_options(&self, options: &RestoreOptions) -> Result<(BackupKey, Membership), NodeError> {
+    pub(super) fn read_restore_options(
+        &self,
+        options: &RestoreOptions,
+    ) -> Result<(BackupKey, Membership), NodeError> {
+        if options.key.is_empty() {
+            return Err(Problems::one("--key-file", NO_KEY).into());
+        }
         let mut problems = Problems::default();
         let key = problems.take("--key-file", options.key.parse::<BackupKey>());
         let advertise = self.config.advertised(&options.advertise_addr);
@@ -193,6 +223,10 @@ impl Node {
         }
         let mut node = first_node(&membership, Availability::Active);
         node.description = Some(self.first_description(&membership));
+        // A holder that takes over keeps its labels and taints.
+        if let Some(known) = state.node(node.id) {
+            (node.spec, node.created_at) = (known.spec.clone(), known.created_at);
+        }
         let config = self.manager_config(&membership, &credentials);
         let begun = async {
             store_blobs.await?;

@@ -160,7 +160,7 @@ impl Node {
         };
         parts.managers.change(become_worker)?;
         self.set_manager(None).await;
-        self.forget_manager()?;
+        self.forget_manager(parts.managers.membership().cluster)?;
         self.set_trouble(None);
         info!("demoted to worker");
         Ok(())

@@ -225,6 +225,10 @@ impl Repositories {
     }
 
     fn holder(&self, peer: &VolumePeer, path: &str, access: RepositoryAccess) -> Result<Holder, Status> {
+        // A restore reads this node's repositories before it has an identity. No peer that the leader names lacks an ID.
+        if peer.node_id.is_empty() && access == RepositoryAccess::Read {
+            return Ok(Holder::Local { store: self.store(path)?, access });
+        }
         let node =
             peer.node_id.parse::<NodeId>().map_err(|error| Status::invalid_argument(error.to_string()))?;
         let credentials = self.distribution.credentials()?;

@@ -81,6 +81,12 @@ impl Service {
                 let containers = self.containers()?;
                 blocking(move || containers.retire_volume(&copies, request)).await
             }
+            Kind::HoldKey(request) => {
+                let node = self.node.clone();
+                let held = proto::blocking(move || node.hold_backup_key(request.key)).await;
+                held.map_err(|error| Status::failed_precondition(error.to_string()))?;
+                Ok(VolumeStepResult::default())
+            }
             Kind::Space(_) => {
                 let agent = self.agent.clone();
                 blocking(move || agent.make_room()).await
@@ -188,7 +194,12 @@ impl Service {
 /// Returns the locks that a step needs. Repositories have restic's own.
 fn resources(operation: &str, kind: &Kind) -> BTreeSet<Resource> {
     let volumes: &[String] = match kind {
-        Kind::Probe(_) | Kind::Pull(_) | Kind::Repository(_) | Kind::Thaw(_) | Kind::Space(_) => {
+        Kind::Probe(_)
+        | Kind::Pull(_)
+        | Kind::Repository(_)
+        | Kind::Thaw(_)
+        | Kind::Space(_)
+        | Kind::HoldKey(_) => {
             return BTreeSet::new();
         }
         Kind::Exec(_) | Kind::Restore(_) => &[],

@@ -128,6 +128,10 @@ pub(crate) fn check(
         let reason = format!("cannot copy its state to the bucket: {}", listed.cluster_backup_error);
         problems.push(cluster.problem(Harm::Risk, reason, "shoal swarm backup target show"));
     }
+    if let Some(holder) = listed.state_holder.as_ref().filter(|it| !it.error.is_empty()) {
+        let reason = format!("cannot copy its state to node {}: {}", holder.hostname, holder.error);
+        problems.push(cluster.problem(Harm::Risk, reason, "shoal swarm backup holder show"));
+    }
     let has_data = relevant(listed).next().is_some() || listed.writable_binds > 0;
     (has_data || !listed.target_url.is_empty() || !problems.is_empty())
         .then(|| Check { notices: notices(listed), ..Check::new(summary(listed, nodes), problems) })
@@ -157,6 +161,9 @@ fn notices(listed: &ListVolumeBackupsResponse) -> Vec<String> {
         let more = if local.len() > 1 { format!(" and {} more", local.len() - 1) } else { String::new() };
         notices.insert(0, format!("the snapshots of {first}{more} are on the same server as the data; run 'shoal node add' or 'shoal swarm backup target set'"));
     }
+    if listed.has_single_key {
+        notices.insert(0, "only the manager's disk has the backup key; store the output of 'shoal swarm backup key' elsewhere".to_owned());
+    }
     notices
 }
 
@@ -180,6 +187,11 @@ fn summary(listed: &ListVolumeBackupsResponse, nodes: &[Node]) -> String {
         );
     }
     match listed.cluster_backup_at {
+        _ if listed.target_url.is_empty()
+            && let Some(holder) = listed.state_holder.as_ref().filter(|it| it.copied_at.is_some()) =>
+        {
+            format!("{summary}; no bucket; {} holds the cluster state", holder.hostname)
+        }
         _ if listed.target_url.is_empty()
             && nodes.iter().filter(|node| node.manager.is_some()).count() == 1 =>
         {

@@ -23,8 +23,31 @@ pub enum BackupCommand {
     /// Manage the S3-compatible bucket that stores the cluster state, images and volume snapshots
     #[command(subcommand)]
     Target(TargetCommand),
+    /// Manage the worker that holds the backups of the cluster state and their key, and can replace a lost manager
+    #[command(subcommand)]
+    Holder(HolderCommand),
     /// End the standby after a restore from a bucket; the original cluster must no longer use the bucket
     Resume(ResumeArgs),
+}
+
+/// Subcommands of `swarm backup holder`.
+#[derive(Debug, Subcommand)]
+pub enum HolderCommand {
+    /// Copy the cluster state to a worker after each change; that worker can then read all secrets
+    Set(HolderSetArgs),
+    /// Make the holder erase the backups and the key
+    #[command(visible_alias = "remove")]
+    Rm,
+    /// Show the holder, and when the cluster state was last copied to it
+    Show,
+}
+
+/// Options of `swarm backup holder set`.
+#[derive(Debug, Args)]
+pub struct HolderSetArgs {
+    /// Node name or ID
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub node: String,
 }
 
 /// Subcommands of `swarm backup target`.
@@ -134,15 +157,15 @@ pub struct RestoreArgs {
     /// Start no task and restore no volume until 'shoal swarm backup resume', so that nodes can join first
     #[arg(long, requires = "access_key")]
     pub hold: bool,
-    /// Backup file, or the URL of a bucket
-    pub file: String,
+    /// Backup file, or the URL of a bucket [default: the copy on this node, if it is the holder]
+    pub file: Option<String>,
 }
 
 /// Source of the backup key. The key is never an argument, because other local users could read it.
 #[derive(Debug, Default, Args)]
 pub struct KeyArgs {
     /// File containing the key from 'shoal swarm backup key', or '-' for stdin [default: the key in
-    /// $SHOAL_BACKUP_KEY]
+    /// $SHOAL_BACKUP_KEY, or else the one that this node has]
     #[arg(long, value_name = "FILE")]
     pub key_file: Option<String>,
 }

@@ -3,11 +3,15 @@
 use super::{Session, own_name};
 use crate::{
     args::node::NamesArgs,
+    client::Client,
     commands::{retry, several::Refusals},
     error::CliError,
 };
 use proto::wire::{GetNodeRequest, Role, UpdateNodeRequest, control_client::ControlClient};
-use tonic::transport::Channel;
+use std::time::Duration;
+use tonic::{Status, transport::Channel};
+
+const PROMOTION_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Makes nodes managers.
 pub async fn promote(session: &Session, args: NamesArgs) -> Result<(), CliError> {
@@ -17,6 +21,22 @@ pub async fn promote(session: &Session, args: NamesArgs) -> Result<(), CliError>
 /// Makes managers workers.
 pub async fn demote(session: &Session, args: NamesArgs) -> Result<(), CliError> {
     set_all(session, args, Role::Worker).await
+}
+
+/// Makes a node a manager, and waits until it is a member.
+pub(super) async fn promote_and_wait(session: &Session, client: &Client, node: &str) -> Result<(), CliError> {
+    retry::while_stale(async || set(client.control(), node, Role::Manager).await).await?;
+    let mut client = client.clone();
+    let joined = retry::until_over(session, &mut client, async |client: &Client| {
+        let found = client.control().get_node(GetNodeRequest { node: node.to_owned() }).await?.into_inner();
+        Ok(super::add::is_ready(&found).then_some(()))
+    });
+    let late = || {
+        CliError::cluster(Status::deadline_exceeded(format!(
+            "node {node} has not become a manager: see 'shoal node ls'"
+        )))
+    };
+    tokio::time::timeout(PROMOTION_TIMEOUT, joined).await.map_err(|_| late())?
 }
 
 async fn set_all(session: &Session, args: NamesArgs, role: Role) -> Result<(), CliError> {

@@ -1,6 +1,6 @@
 //! `swarm backup`.
 
-use super::{Session, bucket};
+use super::{Session, bucket, holder};
 use crate::{
     args::swarm::backup::{BackupCommand, CreateArgs, KeyArgs, LsArgs, RestoreArgs, VerifyArgs},
     client::Client,
@@ -9,6 +9,7 @@ use crate::{
     terminal,
 };
 use ::daemon::backup::{BackupError, BackupKey, Header, KeyError, VerifyError, verify};
+use proto::model::Problems;
 use proto::wire::{
     ExportBackupRequest, GetBackupKeyRequest, ListBackupsRequest, ListBackupsResponse,
     ListVolumeBackupsResponse, RestoreBackupRequest, RestoreFromBucketRequest, RestoreOptions,
@@ -63,12 +64,7 @@ pub enum BackupFault {
         #[source]
         source: io::Error,
     },
-    /// There is none.
-    #[error(
-        "the backup key is required: pass --key-file, or set {KEY_VARIABLE}; 'shoal swarm backup key' prints it on a \
-         manager of the backup's cluster"
-    )]
-    NoKey,
+
     /// It is none.
     #[error(transparent)]
     Key(#[from] KeyError),
@@ -87,6 +83,12 @@ pub enum BackupFault {
     /// No bucket is set.
     #[error("the cluster has no bucket: set one with 'shoal swarm backup target set'")]
     NoBucket,
+    /// No holder is set.
+    #[error("no worker holds the state's backups: choose one with 'shoal swarm backup holder set'")]
+    NoHolder,
+    /// The leader failed to write to the holder.
+    #[error("the copy to the holder failed, and will be retried: {0}")]
+    NotHeld(String),
     /// Both keys would be read from stdin.
     #[error(
         "--key-file - conflicts with --secret-key-stdin: put the backup key in a file or in {KEY_VARIABLE}"
@@ -117,6 +119,7 @@ pub async fn run(session: &Session, command: BackupCommand) -> Result<(), CliErr
         BackupCommand::Verify(args) => try_out(session, args).await,
         BackupCommand::Restore(args) => restore(session, *args).await,
         BackupCommand::Target(command) => Box::pin(bucket::target(session, command)).await,
+        BackupCommand::Holder(command) => Box::pin(holder::run(session, command)).await,
         BackupCommand::Resume(args) => Box::pin(bucket::resume(session, args)).await,
         BackupCommand::Key => Ok(session.printer.line(&key_of_cluster(session).await?)?),
     }
@@ -233,20 +236,26 @@ async fn try_out(session: &Session, args: VerifyArgs) -> Result<(), CliError> {
 }
 
 async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
-    if args.bucket.access_key.is_some() || (args.file.starts_with("s3:") && !Path::new(&args.file).exists()) {
+    let Some(name) = args.file.clone() else {
+        if args.bucket.access_key.is_some() {
+            return Err(Problems::one("--access-key", "needs the URL of a bucket").into());
+        }
+        return Box::pin(holder::take_over(session, restore_options(&args)?)).await;
+    };
+    if args.bucket.access_key.is_some() || (name.starts_with("s3:") && !Path::new(&name).exists()) {
         if args.bucket.secret_key_stdin && args.key.key_file.as_deref() == Some("-") {
             return Err(BackupFault::StdinTwice.into());
         }
         let request = RestoreFromBucketRequest {
             options: Some(restore_options(&args)?),
-            target: Some(bucket::read_target(args.file, args.bucket)?),
+            target: Some(bucket::read_target(name, args.bucket)?),
             nodes_lost: args.nodes_lost,
             hold: args.hold,
         };
         return Box::pin(bucket::restore(session, request)).await;
     }
-    let failed = |source| BackupFault::Read { path: PathBuf::from(&args.file), source };
-    let file = File::open(&args.file).map_err(failed)?;
+    let failed = |source| BackupFault::Read { path: PathBuf::from(&name), source };
+    let file = File::open(&name).map_err(failed)?;
     let data = read_piece(&file).map_err(failed)?;
     // The daemon reports an invalid header.
     let omits_images = Header::read(&data).is_ok_and(|(header, _)| header.omits_images);
@@ -275,7 +284,7 @@ async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
 
 fn restore_options(args: &RestoreArgs) -> Result<RestoreOptions, BackupFault> {
     Ok(RestoreOptions {
-        key: given_key(&args.key)?.ok_or(BackupFault::NoKey)?,
+        key: given_key(&args.key)?.unwrap_or_default(),
         advertise_addr: args.advertise_addr.clone().unwrap_or_default(),
         listen_addr: args.listen_addr.clone().unwrap_or_default(),
         data_path_addr: args.data_path_addr.clone().unwrap_or_default(),

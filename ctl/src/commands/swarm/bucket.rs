@@ -180,7 +180,7 @@ pub(super) async fn resume(session: &Session, args: ResumeArgs) -> Result<(), Cl
 }
 
 /// Waits for the volumes and then the services, and reports those that need the user.
-async fn wait_for_recovery(session: &Session, client: &Client) -> Result<(), CliError> {
+pub(super) async fn wait_for_recovery(session: &Session, client: &Client) -> Result<(), CliError> {
     let report = wait_for_volumes(session, client).await?;
     report.warnings.iter().for_each(|warning| session.printer.warning(warning));
     if !report.failures.is_empty() {

@@ -7,6 +7,7 @@ pub mod backup;
 mod bucket;
 mod ca;
 mod encryption;
+pub mod holder;
 mod init;
 mod join;
 mod join_token;

@@ -1,8 +1,19 @@
-//! When the cluster state is copied to the bucket, and which copies are kept.
+//! When the cluster state is copied to the bucket and to its holder, and which copies are kept.
 
-use crate::state::State;
+use super::{
+    BackupError,
+    select::{check_node, is_ready},
+    transaction,
+};
+use crate::{
+    queries::find,
+    state::{
+        State, Transaction,
+        records::backups::{BackupChange, ClusterCopy, Location, StateHolder},
+    },
+};
 use proto::{
-    model::{BackupTarget, Timestamp},
+    model::{BackupTarget, NodeId, Role, Timestamp},
     wire::ResticSnapshot,
 };
 use std::{
@@ -20,20 +31,114 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(960);
 const DAYS_KEPT: usize = 7;
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
-/// One leader's schedule. A new leader does not know what the last copy has, so it writes one at once.
-#[derive(Default)]
+/// What keeps copies of the state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Keeper {
+    /// The bucket.
+    Bucket(BackupTarget),
+    /// A worker, in the repository `cluster`.
+    Holder(NodeId),
+}
+
+impl Keeper {
+    /// Returns the bucket, unless the cluster is in standby.
+    pub fn bucket(state: &State) -> Option<Self> {
+        state.backups().target.clone().filter(|_| !state.backups().is_standby).map(Self::Bucket)
+    }
+
+    /// Returns the holder, if it is ready.
+    pub fn holder(state: &State) -> Option<Self> {
+        state
+            .backups()
+            .state_holder
+            .as_ref()
+            .map(|it| it.node)
+            .filter(|&it| is_ready(state, it))
+            .map(Self::Holder)
+    }
+
+    /// Returns the location of its snapshots of volumes.
+    pub fn location(&self) -> Location {
+        match self {
+            Self::Bucket(_) => Location::Bucket,
+            Self::Holder(node) => Location::Node(*node),
+        }
+    }
+
+    /// Returns the time of its last good copy.
+    pub fn copied_at(&self, state: &State) -> Option<Timestamp> {
+        match self {
+            Self::Bucket(_) => state.backups().cluster_copy.at,
+            Self::Holder(_) => state.backups().state_holder.as_ref()?.copy.at,
+        }
+    }
+
+    /// Returns the transaction that records the outcome of a copy.
+    pub fn record(&self, copy: ClusterCopy) -> Transaction {
+        transaction(vec![match *self {
+            Self::Bucket(_) => BackupChange::SetClusterCopy(copy),
+            Self::Holder(node) => BackupChange::SetHolderCopy(StateHolder { node, copy }),
+        }])
+    }
+}
+
+/// Makes a worker the holder, or with an empty name none. Returns its ID.
+pub fn set_holder(state: &State, name: &str) -> Result<(Option<NodeId>, Transaction), BackupError> {
+    if !state.protects_data() {
+        return Err(BackupError::Invalid(
+            "a holder needs a final upgrade: run `shoal swarm upgrade --finalize`",
+        ));
+    }
+    let node = if name.is_empty() { None } else { Some(find::node(state, name)?) };
+    if let Some(node) = node {
+        check_node(state, node.id)?;
+        if node.spec.role == Role::Manager {
+            return Err(BackupError::Invalid(
+                "a manager already has the state and the backup key: name a worker",
+            ));
+        }
+    }
+    let id = node.map(|it| it.id);
+    Ok((id, transaction(vec![BackupChange::SetStateHolder(id)])))
+}
+
+/// Returns the holder if it has become a manager. It must not get the key again after a demotion.
+pub fn promoted_holder(state: &State) -> Option<NodeId> {
+    let holder = state.node(state.backups().state_holder.as_ref()?.node)?;
+    holder.manager.is_some().then_some(holder.id)
+}
+
+/// Returns whether only one disk is known to have the backup key.
+pub(super) fn has_single_key(state: &State) -> bool {
+    let backups = state.backups();
+    let is_locked = state.cluster().is_some_and(|cluster| cluster.spec.autolock);
+    let is_held = !is_locked && backups.state_holder.as_ref().is_some_and(|it| it.copy.at.is_some());
+    state.protects_data() && state.managers().count() == 1 && !backups.is_key_exported && !is_held
+}
+
+/// One leader's schedule for one keeper. A new leader does not know what the last copy has, so it writes one at once.
 pub struct Schedule {
-    /// The bucket and the time of the managers' last backup, at the last attempt.
-    request: Option<(BackupTarget, Option<Timestamp>)>,
+    keeper: fn(&State) -> Option<Keeper>,
+    /// The keeper and the time of the managers' last backup, at the last attempt.
+    request: Option<(Keeper, Option<Timestamp>)>,
     fingerprint: u64,
     due_at: Option<Timestamp>,
     failures: u32,
 }
 
 impl Schedule {
-    /// Returns the bucket if a copy of this state is due. The caller passes the outcome to [`Schedule::record`].
-    pub fn take_due(&mut self, state: &State, now: Timestamp) -> Option<BackupTarget> {
-        let target = writable_target(state)?;
+    /// Returns the schedule of [`Keeper::bucket`] or [`Keeper::holder`].
+    pub fn new(keeper: fn(&State) -> Option<Keeper>) -> Self {
+        Self { keeper, request: None, fingerprint: 0, due_at: None, failures: 0 }
+    }
+
+    /// Returns the keeper if a copy of this state is due. The caller passes the outcome to [`Schedule::record`].
+    pub fn take_due(&mut self, state: &State, now: Timestamp) -> Option<Keeper> {
+        let Some(target) = (self.keeper)(state) else {
+            // One that returns may have lost its copies.
+            self.request = None;
+            return None;
+        };
         let request = Some((target.clone(), state.cluster()?.backups.last_at));
         let fingerprint = fingerprint(state);
         if fingerprint != self.fingerprint {
@@ -42,13 +147,13 @@ impl Schedule {
         if request == self.request && self.due_at.is_none_or(|at| at > now) {
             return None;
         }
-        *self = Self { request, fingerprint, due_at: None, failures: self.failures };
-        Some(target.clone())
+        (self.request, self.fingerprint, self.due_at) = (request, fingerprint, None);
+        Some(target)
     }
 
     /// Returns whether only a change of the state, and not time alone, can make a copy due.
     pub fn is_idle(&self, state: &State) -> bool {
-        self.due_at.is_none() || writable_target(state).is_none()
+        self.due_at.is_none() || (self.keeper)(state).is_none()
     }
 
     /// Schedules a retry unless the attempt succeeded.
@@ -60,11 +165,6 @@ impl Schedule {
             self.failures = self.failures.saturating_add(1);
         }
     }
-}
-
-/// Returns the bucket, unless the cluster is in standby.
-pub fn writable_target(state: &State) -> Option<&BackupTarget> {
-    state.backups().target.as_ref().filter(|_| !state.backups().is_standby)
 }
 
 /// Hashes what a restore cannot do without. Tasks, replica counts under autoscaling and snapshots change all the time, and a
@@ -121,36 +221,35 @@ pub fn expired(mut copies: Vec<ResticSnapshot>, kept: usize) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::{
-        backups::{recovery::tests::target, transaction},
-        state::records::backups::BackupChange,
+        backups::recovery::tests::target,
         testing::{TestHarness, service},
     };
 
     #[test]
     fn a_copy_follows_a_request_a_change_and_a_failure_except_in_standby() {
-        let (mut harness, mut schedule) = (TestHarness::new(), Schedule::default());
+        let (mut harness, mut schedule) = (TestHarness::new(), Schedule::new(Keeper::bucket));
         let now = harness.now;
         let request = |harness: &mut TestHarness| {
             harness.edit_cluster(|cluster| crate::cluster::backups::set_due(cluster, now));
         };
         assert_eq!(schedule.take_due(&harness.state, now), None);
         harness.apply(&transaction(vec![BackupChange::SetTarget { target: Some(target()), at: now }]));
-        assert_eq!(schedule.take_due(&harness.state, now), Some(target()));
+        assert_eq!(schedule.take_due(&harness.state, now), Some(Keeper::Bucket(target())));
         assert_eq!(schedule.take_due(&harness.state, now + CHANGE_DELAY), None);
         assert!(schedule.is_idle(&harness.state));
 
         harness.create(service("web"));
         assert_eq!(schedule.take_due(&harness.state, now), None);
         assert!(!schedule.is_idle(&harness.state));
-        assert_eq!(schedule.take_due(&harness.state, now + CHANGE_DELAY), Some(target()));
+        assert_eq!(schedule.take_due(&harness.state, now + CHANGE_DELAY), Some(Keeper::Bucket(target())));
 
         schedule.record(false, now);
         assert_eq!(schedule.take_due(&harness.state, now), None);
-        assert_eq!(schedule.take_due(&harness.state, now + RETRY_DELAY), Some(target()));
+        assert_eq!(schedule.take_due(&harness.state, now + RETRY_DELAY), Some(Keeper::Bucket(target())));
 
         schedule.record(false, now);
         request(&mut harness);
-        assert_eq!(schedule.take_due(&harness.state, now), Some(target()));
+        assert_eq!(schedule.take_due(&harness.state, now), Some(Keeper::Bucket(target())));
 
         harness.apply(&transaction(vec![BackupChange::SetStandby(true)]));
         request(&mut harness);

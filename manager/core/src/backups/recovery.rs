@@ -1,6 +1,6 @@
-//! A restore of the whole cluster from the bucket: the state that it starts with, and the automatic restore of its volumes.
+//! A restore of the whole cluster from the bucket or its holder: the state that it starts with, and the automatic restore of its volumes.
 
-use super::{BackupError, start, transaction, update_set};
+use super::{BackupError, cluster_copy::Keeper, start, transaction, update_set};
 use crate::{
     node_removal,
     orchestrator::takes_tasks,
@@ -13,14 +13,14 @@ use crate::{
         Change, Refusal, State, Transaction,
         derived::claims::{claims, describe},
         records::{
-            backups::{BackupChange, BackupSet, ClusterCopy, Location, Operation, SetId, Snapshot},
+            backups::{BackupChange, BackupSet, ClusterCopy, Location, Operation, SetId},
             volumes::{Contents, Status, VolumeChange, VolumeRecord},
         },
     },
     volumes::users,
 };
 use proto::{
-    model::{BackupMode, BackupTarget, IdSource, NodeId, Timestamp},
+    model::{BackupMode, IdSource, Node, NodeId, Timestamp},
     shell::quote_if_needed,
     wire::{
         GetRecoveryResponse, ResticSnapshot, StartVolumeOperationRequest,
@@ -35,41 +35,49 @@ use std::{
 /// How long after a failure the restore of a volume is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(300);
 
-/// How a state from the bucket is restored.
+/// How a copy of the state is restored.
 pub struct Recovery {
-    /// The bucket, with the credentials that the user gave.
-    pub target: BackupTarget,
+    /// The bucket with the credentials that the user gave, or the holder, which becomes the manager.
+    pub source: Keeper,
     /// When the state was copied.
     pub copied_at: Timestamp,
-    /// The snapshots that the bucket has now, which can be newer than the state.
+    /// The snapshots that the source has now, which can be newer than the state.
     pub listings: BTreeMap<SetId, Vec<ResticSnapshot>>,
-    /// Whether the nodes are removed, and their volumes restored.
+    /// Whether the nodes are removed, and their volumes restored. A holder removes only the managers.
     pub nodes_lost: bool,
     /// Whether tasks and restores wait for the user.
     pub hold: bool,
 }
 
-/// Puts a state in standby. This precedes the start of its manager, which therefore never has the addresses of removed nodes.
+/// Puts a state from the bucket in standby, and removes lost nodes. This precedes the start of its manager, which therefore never has the addresses of removed nodes.
 /// Returns warnings.
 pub fn prepare(state: &mut State, recovery: &Recovery, now: Timestamp) -> Result<Vec<String>, Refusal> {
-    let target = state.backups().inherit_verify_limit(recovery.target.clone());
-    state.apply(&transaction(vec![
-        BackupChange::SetTarget { target: Some(target), at: now },
-        BackupChange::SetClusterCopy(ClusterCopy { at: Some(recovery.copied_at), error: None }),
-        BackupChange::SetStandby(true),
-        BackupChange::HoldServices(recovery.hold),
-    ]))?;
+    if let Keeper::Bucket(target) = &recovery.source {
+        let target = state.backups().inherit_verify_limit(target.clone());
+        state.apply(&transaction(vec![
+            BackupChange::SetTarget { target: Some(target), at: now },
+            BackupChange::SetClusterCopy(ClusterCopy { at: Some(recovery.copied_at), error: None }),
+            BackupChange::SetStandby(true),
+            BackupChange::HoldServices(recovery.hold),
+        ]))?;
+    }
     for (&id, listing) in &recovery.listings {
-        state.apply(&update_set(state, id, |set| set.reconcile(Location::Bucket, listing)))?;
+        state.apply(&update_set(state, id, |set| set.reconcile(recovery.source.location(), listing)))?;
     }
     if !recovery.nodes_lost {
         return Ok(Vec::new());
     }
     let (before, mut warnings) = (state.clone(), Vec::new());
-    for set in before.backups().sets.values() {
-        let (name, hostname) = (&set.name, &set.hostname);
+    let is_lost = |node: &Node| matches!(recovery.source, Keeper::Bucket(_)) || node.manager.is_some();
+    let lost = Vec::from_iter(before.nodes().filter(|node| is_lost(node)));
+    for set in
+        before.backups().sets.values().filter(|set| before.node(set.node).is_none_or(|node| is_lost(node)))
+    {
+        let mut set = BackupSet::clone(set);
+        lost.iter().for_each(|node| set.remove_repository(Location::Node(node.id)));
+        let (set, name, hostname) = (&set, &set.name, &set.hostname);
         let Some(copy) = current_copy(&before, set) else { continue };
-        let Some(snapshot) = newest_in_bucket(set) else {
+        let Some(snapshot) = newest_files(set) else {
             // The report covers the volumes that tasks wait for.
             if before.bound_to(name, set.node).next().is_none() {
                 warnings.extend(
@@ -100,7 +108,7 @@ pub fn prepare(state: &mut State, recovery: &Recovery, now: Timestamp) -> Result
             ));
         }
     }
-    for node in before.nodes() {
+    for node in lost {
         for removal in node_removal::removal(state, node, now) {
             state.apply(&removal)?;
         }
@@ -134,18 +142,14 @@ fn is_named_after_node(state: &State, set: &BackupSet) -> bool {
         && global_mounters(state, &set.name, NodeId::from_bits(0)).is_empty()
 }
 
-/// Returns the ID of the newest snapshot in the bucket, unless that is a dump. Older files may be years behind it.
-fn newest_in_bucket(set: &BackupSet) -> Option<&str> {
-    in_bucket(set).next().filter(|it| it.mode != BackupMode::Dump).map(|it| it.id.as_str())
+/// Returns the ID of the newest snapshot, unless that is a dump. Older files may be years behind it.
+fn newest_files(set: &BackupSet) -> Option<&str> {
+    set.snapshots.first().filter(|it| it.mode != BackupMode::Dump).map(|it| it.id.as_str())
 }
 
-fn in_bucket(set: &BackupSet) -> impl Iterator<Item = &Snapshot> {
-    set.snapshots.iter().filter(|it| it.locations.contains(&Location::Bucket))
-}
-
-/// Describes how to get the newest snapshot in the bucket, if that is a dump.
+/// Describes how to get the newest snapshot, if that is a dump.
 fn dump_remedy(set: &BackupSet) -> Option<String> {
-    let dump = in_bucket(set).next().filter(|it| it.mode == BackupMode::Dump)?;
+    let dump = set.snapshots.first().filter(|it| it.mode == BackupMode::Dump)?;
     Some(format!(
         "its newest snapshot is a dump, to load into the running service from `shoal volume restore --snapshot {} -o FILE {}`",
         dump.id, set.name
@@ -173,7 +177,7 @@ fn all_awaited(state: &State) -> impl Iterator<Item = &BackupSet> {
 /// Returns a set, unless the user has since given up its volume, supplied another copy or removed the bucket.
 fn awaited(state: &State, id: SetId) -> Option<&BackupSet> {
     let set = state.backups().set(id)?;
-    newest_in_bucket(set)?;
+    newest_files(set)?;
     let copy = current_copy(state, set)?;
     let is_supplied =
         state.volumes_named(&set.name).any(|it| it.status == Status::Imported && !it.is_lost(state));
@@ -196,7 +200,7 @@ fn plan(
     now: Timestamp,
     ids: &mut dyn IdSource,
 ) -> Result<Transaction, BackupError> {
-    let snapshot = newest_in_bucket(set).unwrap_or_default().to_owned();
+    let snapshot = newest_files(set).unwrap_or_default().to_owned();
     let to_node = global_target(state, set)?.map(|node| node.to_string()).unwrap_or_default();
     let restore = StartVolumeOperationRequest {
         volume: set.name.clone(),
@@ -253,7 +257,7 @@ pub fn report(state: &State, now: Timestamp) -> GetRecoveryResponse {
                 describe(&copy.name),
                 copy.hostname,
                 if copy.contents == Contents::Empty { "was last seen empty" } else { "is lost" },
-                cause.as_deref().unwrap_or("the bucket has no snapshot of it"),
+                cause.as_deref().unwrap_or(if state.backups().target.is_some() { "the bucket has no snapshot of it" } else { "it has no snapshot" }),
                 copy.node,
                 quote_if_needed(&copy.name),
             ));
@@ -289,7 +293,7 @@ pub(super) mod tests {
         requests::data,
         testing::{ServiceBuilder, TestHarness, node, service},
     };
-    use proto::model::ServiceId;
+    use proto::model::{BackupTarget, ServiceId};
 
     pub(in crate::backups) fn target() -> BackupTarget {
         BackupTarget {
@@ -311,8 +315,13 @@ pub(super) mod tests {
         harness.apply(&transaction(vec![BackupChange::PutSet(Box::new(set))]));
         let snapshot = |n: i64| ResticSnapshot { id: format!("s{n}"), created_at: n, ..Default::default() };
         let listings = BTreeMap::from([(id, vec![snapshot(1), snapshot(2)])]);
-        let recovery =
-            Recovery { target: target(), listings, nodes_lost: true, hold, copied_at: harness.now };
+        let recovery = Recovery {
+            source: Keeper::Bucket(target()),
+            listings,
+            nodes_lost: true,
+            hold,
+            copied_at: harness.now,
+        };
         prepare(&mut harness.state, &recovery, harness.now).unwrap();
         assert_eq!(harness.state.nodes().count(), 0);
         harness.add(node(2).manager());
@@ -400,8 +409,13 @@ pub(super) mod tests {
             harness.apply(&transaction(vec![BackupChange::PutSet(Box::new(set))]));
             listings.insert(id, vec![ResticSnapshot { id: format!("s{number}"), ..Default::default() }]);
         }
-        let recovery =
-            Recovery { target: target(), listings, nodes_lost: true, hold: false, copied_at: harness.now };
+        let recovery = Recovery {
+            source: Keeper::Bucket(target()),
+            listings,
+            nodes_lost: true,
+            hold: false,
+            copied_at: harness.now,
+        };
         let warnings = prepare(&mut harness.state, &recovery, harness.now).unwrap();
         for builder in [node(3).manager(), node(4)] {
             let new = harness.add(builder);

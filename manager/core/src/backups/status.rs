@@ -2,6 +2,7 @@
 
 use super::{
     automatic::is_automatic,
+    cluster_copy::has_single_key,
     copies::missing_copy,
     damage, data_loss, destinations,
     mounts::{keeps_data, mounters, service_names},
@@ -103,6 +104,15 @@ pub fn list(
             .unwrap_or_default(),
         operations: operations.into_iter().map(|it| describe(state, it)).collect(),
         now: now.0,
+        state_holder: backups.state_holder.as_ref().filter(|_| owns(user, &Owner::None)).map(|it| {
+            wire::StateHolder {
+                node_id: it.node.to_string(),
+                hostname: hostname(state, it.node),
+                copied_at: it.copy.at.map(|at| at.0),
+                error: it.copy.error.clone().unwrap_or_default(),
+            }
+        }),
+        has_single_key: owns(user, &Owner::None) && has_single_key(state),
     }
 }
 

@@ -5,7 +5,9 @@ use super::{
     invariants::replication::awaits_replication,
     levels::STORAGE_LEVEL,
     records::{
-        backups::{BackupChange, BackupSet, ClusterCopy, Location, Operation, Phase, VolumeBackups},
+        backups::{
+            BackupChange, BackupSet, ClusterCopy, Location, Operation, Phase, StateHolder, VolumeBackups,
+        },
         volumes::{Status, VolumeRecord},
     },
 };
@@ -56,6 +58,16 @@ impl State {
             }
             BackupChange::Replication(change) => self.change_replication(change)?,
             BackupChange::SetUnseenSteps(steps) => backups.unseen_steps.clone_from(steps),
+            BackupChange::SetStateHolder(node) => {
+                let node = node.filter(|it| self.nodes.contains_key(it));
+                backups.state_holder = node.map(|node| StateHolder { node, copy: ClusterCopy::default() });
+            }
+            BackupChange::SetHolderCopy(new) => {
+                if let Some(holder) = backups.state_holder.as_mut().filter(|it| it.node == new.node) {
+                    holder.clone_from(new);
+                }
+            }
+            BackupChange::ExportKey => backups.is_key_exported = true,
             BackupChange::SetStandby(is_standby) => backups.is_standby = *is_standby,
             BackupChange::HoldServices(holds) => backups.holds_services = *holds,
             BackupChange::AwaitRestore { set, is_awaited: true } => _ = backups.awaiting_restore.insert(*set),
@@ -150,7 +162,9 @@ impl State {
     /// Forgets the repositories and old copies on a node that is being removed.
     pub(super) fn lose_backups_on(&mut self, node: NodeId) {
         self.remove_repositories(Location::Node(node));
-        Arc::make_mut(&mut self.backups).retirements.retain(|it| it.node != node);
+        let backups = Arc::make_mut(&mut self.backups);
+        backups.retirements.retain(|it| it.node != node);
+        backups.state_holder.take_if(|it| it.node == node);
     }
 
     fn remove_repositories(&mut self, location: Location) {

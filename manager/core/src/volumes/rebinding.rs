@@ -81,6 +81,7 @@ pub fn rejoin(state: &State, node: NodeId, former: &[NodeId]) -> Transaction {
     };
     let is_awaited = |old: &&VolumeRecord| {
         former.contains(&old.node)
+            && old.node != node
             && old.status != Status::Abandoned
             && has_left(old.node)
             && state.bound_to(&old.name, old.node).next().is_some()

@@ -18,6 +18,7 @@ pub use database_key::give_database_up;
 pub use keeping::keep_always;
 pub use service::{LocksService, lock_all};
 pub use vault::{Since, Vault, VaultError};
+pub(crate) use vault::{replace, wipe};
 
 use crate::recovery::secret_key::{Purpose, SecretKey};
 

@@ -289,7 +289,7 @@ fn purpose((generation, version): Since) -> Vec<u8> {
 
 /// Puts a file in place of another, whole or not at all, and overwrites the other: the key in it should not be found on the
 /// disk. (Disks that write elsewhere than they are told, as most that are made of flash, may still have it for a while.)
-pub(super) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let old = OpenOptions::new().write(true).open(path);
     proto::whole_file::write(path, bytes)?;
     if let Ok(old) = old
@@ -301,7 +301,7 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Overwrites a file that was opened to be written.
-pub(super) fn wipe(mut file: File) -> io::Result<()> {
+pub(crate) fn wipe(mut file: File) -> io::Result<()> {
     let length = usize::try_from(file.metadata()?.len()).unwrap_or(0);
     file.write_all(&vec![0; length])?;
     file.sync_all()

@@ -1,6 +1,6 @@
 //! Automatic backups: the leader says when, and every manager writes its own.
 
-use super::{BackupError, BackupKey, Folder, seal};
+use super::{BackupError, BackupKey, Folder, KeyFiles, StoredKey, seal};
 use crate::{clock::Clock, consensus::store::Store};
 use manager_core::{cluster::backups, state::State};
 use proto::model::{Cluster, Timestamp};
@@ -65,6 +65,30 @@ pub async fn write_always(store: Store, folder: Folder) {
                 continue;
             }
             written = Some(at);
+        }
+        if changes.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Keeps the backup key in a file, so that the backups can be opened without the state that they back up.
+pub async fn store_key_always(store: Store, files: KeyFiles) {
+    let (mut changes, mut stored) = (store.cluster_changes(), String::new());
+    loop {
+        changes.mark_unchanged();
+        if let Some(cluster) = store.snapshot().cluster().filter(|it| it.backups.key != stored).cloned() {
+            let (id, key, files) = (
+                cluster.id,
+                StoredKey::of_manager(&BackupKey::of_secret(&cluster.backups.key)),
+                files.clone(),
+            );
+            if let Err(error) = proto::blocking(move || files.write(id, &key)).await {
+                warn!(%error, "cannot store the backup key; retrying in a minute");
+                sleep(PAUSE).await;
+                continue;
+            }
+            stored.clone_from(&cluster.backups.key);
         }
         if changes.changed().await.is_err() {
             return;

@@ -14,6 +14,7 @@ mod folder;
 #[cfg(test)]
 mod golden_tests;
 mod keeping;
+mod key_files;
 mod service;
 #[cfg(test)]
 mod testing;
@@ -24,7 +25,8 @@ pub use blobs::{BlobReader, BlobSink, BlobWriter, read_state};
 pub use export::BlobFiles;
 pub use file::{BackupError, Header, open, seal};
 pub use folder::{Folder, Stored};
-pub use keeping::{begin_always, write_always, write_last};
+pub use keeping::{begin_always, store_key_always, write_always, write_last};
+pub use key_files::{KeyFiles, StoredKey};
 pub use service::BackupsService;
 pub use verify::{Verified, VerifyError, verify};
 

@@ -12,9 +12,9 @@ use crate::{
 };
 use futures::stream;
 use manager_core::{
-    backups::recovery,
+    backups::{recovery, transaction},
     cluster::backups,
-    state::{Refusal, State, Transaction},
+    state::{Refusal, State, Transaction, records::backups::BackupChange},
 };
 use proto::{
     model::Cluster,
@@ -142,7 +142,13 @@ impl backups_server::Backups for BackupsService {
         &self,
         request: Request<GetBackupKeyRequest>,
     ) -> Result<Response<BackupKeyResponse>, Status> {
-        let key = BackupKey::of_secret(&self.by(&request)?.with_key().await?.backups.key).to_string();
+        let export = |state: &State| match state.protects_data() && !state.backups().is_key_exported {
+            true => Wish::Change(Some(transaction(vec![BackupChange::ExportKey]))),
+            false => Wish::Fulfilled,
+        };
+        let service = self.by(&request)?;
+        let key = BackupKey::of_secret(&service.with_key().await?.backups.key).to_string();
+        service.change(export).await?;
         Ok(Response::new(BackupKeyResponse { key }))
     }
 

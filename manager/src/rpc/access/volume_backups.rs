@@ -17,6 +17,7 @@ pub(super) const RULES: &[Rule] = &[
     rule("/shoal.v1.VolumeBackups/CancelVolumeOperation", Who::Operator, ServedBy::Leader).by_stack(),
     read("/shoal.v1.VolumeBackups/ReadVolumeSnapshot", Who::Operator, ServedBy::Leader).by_stack(),
     rule("/shoal.v1.VolumeBackups/SetBackupTarget", Who::Admin, ServedBy::Leader).within(REPOSITORY_TIMEOUT),
+    rule("/shoal.v1.VolumeBackups/SetStateHolder", Who::Admin, ServedBy::Leader).within(REPOSITORY_TIMEOUT),
     rule("/shoal.v1.VolumeBackups/ResumeBackups", Who::Admin, ServedBy::Leader).within(REPOSITORY_TIMEOUT),
     read("/shoal.v1.VolumeGrants/AuthorizeVolumePeer", Who::Node, ServedBy::Leader).of_bytes(GRANT_BYTES_MAX),
     rule("/shoal.v1.VolumeAgent/RunVolumeStep", Who::Manager, ServedBy::Here),

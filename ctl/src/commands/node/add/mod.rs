@@ -1,6 +1,7 @@
 //! `node add`: installs Shoal on a host over ssh and joins the host to the cluster.
 
 mod nat;
+mod offer;
 
 use super::Session;
 use crate::{
@@ -16,6 +17,7 @@ use crate::{
     parse::choice,
 };
 use docker_core::words;
+use offer::Offer;
 use proto::{
     model::Problems,
     wire::{
@@ -73,6 +75,13 @@ impl Addition<'_> {
         if let Some(id) = &facts.node {
             self.check_member(id).await?;
         }
+        let offer = match (&facts.node, self.role) {
+            (None, None) => Offer::ask(self.session, &self.client).await?,
+            _ => None,
+        };
+        if let Some(Offer::Manager { .. }) = offer {
+            self.role = Some(Role::Manager);
+        }
         let cluster = cluster_support::cluster(&self.client).await.map_err(CliError::cluster)?;
         let installer = Installer {
             shell: &mut self.shell,
@@ -85,7 +94,12 @@ impl Addition<'_> {
             self.join(&facts).await?;
         }
         let node = self.wait_until_ready().await?;
-        self.check_data_path(&node.id).await?;
+        let checked = self.check_data_path(&node.id).await;
+        // A repeated command makes no offer, and two managers are worse than one.
+        if let Some(offer) = offer {
+            offer.complete(self.session, &self.client, &node).await?;
+        }
+        checked?;
         Ok(self.session.printer.line(&summary(node))?)
     }
 

@@ -56,6 +56,21 @@ pub struct VolumeBackups {
     /// The steps that restored data has not seen, each with the task version that has completed. Needs feature level 15.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unseen_steps: BTreeMap<ServiceId, u64>,
+    /// The worker that holds the backups of the state, and their key. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state_holder: Option<StateHolder>,
+    /// Whether a user has read the backup key. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_key_exported: bool,
+}
+
+/// A worker from which the cluster can be restored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StateHolder {
+    /// The node.
+    pub node: NodeId,
+    /// Its copy of the state.
+    pub copy: ClusterCopy,
 }
 
 /// A policy with its origin.
@@ -72,7 +87,7 @@ pub struct StoredPolicy {
     pub covers_all_storage: bool,
 }
 
-/// The outcome of writing the cluster state to the bucket.
+/// The outcome of writing the cluster state to the bucket or its holder.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterCopy {
     /// The time of the last good copy.
@@ -277,6 +292,12 @@ pub enum BackupChange {
     Replication(ReplicationChange),
     /// Sets [`VolumeBackups::unseen_steps`].
     SetUnseenSteps(BTreeMap<ServiceId, u64>),
+    /// Sets or removes [`VolumeBackups::state_holder`].
+    SetStateHolder(Option<NodeId>),
+    /// Records the outcome of a copy to a node, if that is still the holder.
+    SetHolderCopy(StateHolder),
+    /// Sets [`VolumeBackups::is_key_exported`].
+    ExportKey,
 }
 
 impl VolumeBackups {
