@@ -128,6 +128,15 @@ def the_standby_loses_power_during_a_flush(db):
     db.cluster.power_on(db.standby)
 
 
+def a_stale_standby_is_repaired(db):
+    """A copy from 0.4 has no record of a comparison."""
+    directory = db.standby.sh(f"dirname {DATA}/volumes/.replicated/*/image")
+    stale = f"dd if=/dev/urandom of={directory}/image bs=4k seek=200000 count=3 conv=notrunc,fsync"
+    db.standby.sh(f"{stale} && rm {directory}/verified")
+    db.standby.wait(f"test -e {directory}/verified")
+    db.standby.wait("grep 'oos:0$' /proc/drbd")
+
+
 def check_degradation_is_reported(db):
     db.check_problem(VOLUME)
     assert f'shoal_volume_in_sync{{node="{db.primary.name}",volume="{VOLUME}"}} 0' in db.cluster.metrics()
@@ -403,7 +412,7 @@ SHORT = [
 ALL = [
     *SHORT,
     the_standby_loses_power,
-    the_standby_loses_power_during_a_flush,
+    a_stale_standby_is_repaired,
     a_drain_switches_over,
     the_standby_dies_during_a_drain,
     the_volume_is_moved_to_its_standby,

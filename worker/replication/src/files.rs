@@ -24,9 +24,12 @@ use std::{
     io::{self},
     os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
+    time::{Duration, SystemTime},
 };
 
 const RECORD: &str = "group.json";
+/// An empty file. Its modification time is when the copy was created, or last compared with its primary.
+const VERIFIED: &str = "verified";
 /// The copy's number follows. A copy exists once its metadata has that name.
 const METADATA_PREFIX: &str = "metadata-";
 /// The free space that images leave to the daemon's databases.
@@ -105,7 +108,20 @@ impl Files {
         resource.create_metadata(&metadata)?;
         sync(&metadata)?;
         fs::rename(metadata, self.metadata(copy))?;
+        self.record_verified()?;
         sync(&self.0)
+    }
+
+    /// Returns the time since the copy was last known to equal its primary's.
+    pub fn verified_ago(&self) -> Option<Duration> {
+        fs::metadata(self.0.join(VERIFIED)).ok()?.modified().ok()?.elapsed().ok()
+    }
+
+    pub fn record_verified(&self) -> io::Result<()> {
+        let path = self.0.join(VERIFIED);
+        File::create(&path)
+            .and_then(|file| file.set_modified(SystemTime::now()))
+            .map_err(cannot(format!("write {}", path.display())))
     }
 
     /// Grows the image to at least a size, and allocates the holes that a sync has left.

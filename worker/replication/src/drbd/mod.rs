@@ -142,6 +142,11 @@ impl Resource {
         Ok(())
     }
 
+    /// Starts to compare a part of the copies. Both bitmaps get the blocks that differ.
+    pub fn verify(self, bytes: Range<u64>) -> io::Result<()> {
+        self.setup("verify", &format!("--start={} --stop={}", bytes.start / 512, bytes.end / 512))
+    }
+
     pub fn down(self) -> io::Result<()> {
         run(&format!("drbdsetup down {}", self.name()))
     }

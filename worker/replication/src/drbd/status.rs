@@ -20,6 +20,9 @@ pub(crate) struct Status {
     /// Whether a flush has failed. DRBD then stops flushing, but keeps the disk.
     pub skips_flushes: bool,
     pub synced_percent: Option<u8>,
+    pub is_verifying: bool,
+    /// The blocks that the next sync sends.
+    pub out_of_sync_kib: u64,
 }
 
 /// The connection states that matter to the rules.
@@ -55,7 +58,11 @@ fn parse(text: &str) -> BTreeMap<u32, Status> {
         for (key, value) in line.split(' ').filter_map(|word| word.split_once(':')) {
             let (own, peer) = value.split_once('/').unwrap_or_default();
             match key {
-                "cs" => status.connection = connection(value),
+                "cs" => {
+                    (status.connection, status.is_verifying) =
+                        (connection(value), value.starts_with("Verify"))
+                }
+                "oos" => status.out_of_sync_kib = value.parse().unwrap_or(0),
                 "ro" => status.is_primary = own == "Primary",
                 "ds" => (status.disk, status.peer_disk) = (disk(own), disk(peer)),
                 "wo" => status.skips_flushes = value != "f",

@@ -2,6 +2,7 @@
 
 mod steps;
 mod upkeep;
+mod verification;
 
 use crate::{
     OpenVolumes,
@@ -76,6 +77,7 @@ enum Job {
     Keep,
     Unlink,
     Dispose,
+    Verify,
 }
 
 struct Failure {
@@ -102,6 +104,7 @@ pub(crate) struct Driver {
     uuids: Option<Uuids>,
     link: steps::LinkState,
     upkeep: upkeep::Upkeep,
+    verification: verification::Verification,
     failures: HashMap<Job, Failure>,
 }
 
@@ -143,6 +146,7 @@ impl Driver {
             uuids: None,
             link: steps::LinkState::default(),
             upkeep: upkeep::Upkeep::default(),
+            verification: verification::Verification::default(),
             failures: HashMap::new(),
             context,
         };
@@ -215,6 +219,7 @@ impl Driver {
             self.failures.retain(|job, _| !matches!(job, Job::Step(_)));
         }
         self.keep_up(&replica, step);
+        self.verify(&replica, &status);
         if replica.needs_uuids() && self.uuids.is_none() {
             self.uuids = Some(self.resource.uuids()?);
         }
