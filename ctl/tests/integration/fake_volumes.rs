@@ -66,6 +66,7 @@ impl VolumeBackups for Daemon {
         list_volume_backups(ListVolumeBackupsRequest) -> ListVolumeBackupsResponse;
         set_backup_policy(SetBackupPolicyRequest) -> SetBackupPolicyResponse;
         set_backup_target(SetBackupTargetRequest) -> SetBackupTargetResponse;
+        set_state_holder(SetStateHolderRequest) -> SetStateHolderResponse;
         resume_backups(ResumeBackupsRequest) -> ResumeBackupsResponse;
     }
 }

@@ -223,7 +223,7 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
         let (holder, transaction) = backups::cluster_copy::set_holder(&state, &node).map_err(of_backup)?;
         let former = state.backups().state_holder.as_ref().map(|it| it.node);
         if holder == former {
-            return Ok(Response::default());
+            return Ok(Response::new(wire::SetStateHolderResponse::default()));
         }
         if let Some(holder) = holder {
             // It may have the backups of a cluster that it was in before.

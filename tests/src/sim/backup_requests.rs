@@ -62,7 +62,8 @@ impl World {
 
     /// Starts an operation on a stack.
     pub fn operate_on_stack(&mut self, stack: &str, kind: start_stack_operation_request::Kind) {
-        let request = StartStackOperationRequest { stack: stack.to_owned(), kind: Some(kind) };
+        let request =
+            StartStackOperationRequest { stack: stack.to_owned(), kind: Some(kind), is_partial: true };
         self.plan_backups(|state, now, ids| {
             Ok(backups::start_for_stack(state, None, &request, now, ids)?.transaction)
         });

@@ -74,7 +74,7 @@ fn check_guards(cluster: &TestCluster) -> Result<()> {
     let file = cluster.dir().join("db.tar").display().to_string();
     let export = cluster.run("w1", &["volume", "export", "-o", &file, "db"])?;
     let warning = String::from_utf8(export.stderr)?;
-    ensure!(export.status.success() && warning.contains("is in use by task db.1"), "{warning}");
+    ensure!(export.status.success() && warning.is_empty(), "{warning}");
     let archive = fs::read(&file)?;
     done(cluster, &format!("--context prod volume import --node w2 -i {file} copy"))?;
     for (context, command, reason) in [

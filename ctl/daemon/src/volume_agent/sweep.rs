@@ -60,9 +60,11 @@ impl VolumeAgent {
     /// Removes captures, which are only a cache, until the backups fit their budget. Returns what remains for repositories.
     pub(super) fn make_room(&self) -> Result<VolumeStepResult, VolumeStepError> {
         let (stored, captures) = (disk_usage(&self.repositories).unwrap_or(0), self.copies.idle_captures());
+        let own_disk = self.copies.other_disk(&self.repositories)?;
+        let beside = if own_disk.is_some() { 0 } else { stored };
         let mut cached: u64 = captures.iter().map(|(_, bytes)| bytes).sum();
         for (volume, bytes) in captures {
-            if shortage(self.copies.disk()?, stored + cached) != Shortage::None
+            if shortage(self.copies.disk()?, beside + cached) != Shortage::None
                 && let Some(_lock) = self.locks.try_lock(Resource::Volume(volume.clone()))
             {
                 info!(volume, "removing a capture, because backups exceed their space");
@@ -71,7 +73,10 @@ impl VolumeAgent {
             }
         }
         // Any other capture gives way once its snapshot is stored.
-        let (disk, held) = (self.copies.disk()?, stored.saturating_sub(self.copies.captured_bytes()));
+        let (disk, held) = match own_disk {
+            Some(disk) => (disk, stored),
+            None => (self.copies.disk()?, stored.saturating_sub(self.copies.captured_bytes())),
+        };
         let free_bytes = backup_room(disk, held);
         Ok(VolumeStepResult { free_bytes, shortage: shortage(disk, held).into(), ..Default::default() })
     }

@@ -291,6 +291,7 @@ pub(super) mod tests {
     use crate::{
         backups::finish,
         requests::data,
+        state::records::backups::Snapshot,
         testing::{ServiceBuilder, TestHarness, node, service},
     };
     use proto::model::{BackupTarget, ServiceId};

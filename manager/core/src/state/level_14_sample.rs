@@ -187,6 +187,7 @@ fn add_backups(harness: &mut TestHarness) {
     undo.volumes[0].from_set = Some(set.id);
     undo.volumes[0].part = Some(Part { source: copy.node, target: copy.node, mode: Some(BackupMode::Stop) });
     undo.stack = Some(StackScope {
+        precedes_release: false,
         name: "shop".into(),
         supersedes: Some(Id::from_bits(14_000_004)),
         discarded_on: [copy.node].into(),

@@ -48,6 +48,8 @@ pub struct TestHarness {
     pub offline: BTreeSet<NodeId>,
     /// All that was applied, if that is to be kept.
     pub journal: Option<Vec<Transaction>>,
+    /// Whether releases take automatic snapshots, which the test then has to drive.
+    pub takes_snapshots: bool,
     ids: Ids,
     tables: RefCell<Tables>,
 }
@@ -85,6 +87,7 @@ impl TestHarness {
             liveness: Liveness { leader_since: Timestamp(1_000_000), ..Liveness::default() },
             offline: BTreeSet::new(),
             journal: None,
+            takes_snapshots: false,
             ids: Ids(0),
             tables: RefCell::default(),
         };
@@ -389,8 +392,11 @@ impl TestHarness {
     ) -> Result<Option<u64>, String> {
         let ids = self.stack_ids(&stack);
         let (spec, contents) = self.resolve_secrets(stack, &ids);
+        let plan =
+            || crate::backups::before_release(&self.state, spec.name.as_str(), self.now, &mut self.ids);
+        let snapshot = self.takes_snapshots.then(plan).flatten();
         let deployment = Deployment {
-            snapshot: None,
+            snapshot,
             spec,
             contents,
             logins: Default::default(),

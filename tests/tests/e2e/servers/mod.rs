@@ -1,5 +1,6 @@
 //! The README's commands and the example application on the networks of cloud servers.
 
+mod losses;
 pub mod site;
 
 use anyhow::{Result, ensure};

@@ -1,6 +1,7 @@
-//! Snapshots, restores and moves of volumes, with real restic. Each new repository costs seconds of CPU, so the tests create few.
+//! Snapshots, restores and moves of volumes, with real restic.
 
 pub(crate) mod app;
+mod automatic;
 pub(crate) mod bucket;
 mod databases;
 mod events;
@@ -11,6 +12,7 @@ mod lifecycle;
 mod nodes;
 mod offsite;
 mod project_files;
+mod recipes;
 mod rules;
 mod shop;
 mod stacks;

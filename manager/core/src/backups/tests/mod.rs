@@ -1,5 +1,6 @@
 //! Backups, restores and moves on a cluster of four nodes, where the stack `shop` has a database on the first.
 
+mod automatic;
 mod concurrency;
 mod copies;
 mod faults;
@@ -73,7 +74,9 @@ impl Cluster {
         let db = harness.create(db);
         harness.settle();
         (2..=4).for_each(|number| _ = harness.add(node(number)));
-        Self { harness, ids: TrialIds::default(), db }
+        let mut cluster = Self { harness, ids: TrialIds::default(), db };
+        cluster.set_policy("", "off");
+        cluster
     }
 
     fn start(&mut self, kind: Kind) -> Result<OperationId, BackupError> {

@@ -20,7 +20,9 @@ fn shop() -> Cluster {
     harness.settle();
     (3..=4).for_each(|number| _ = harness.add(node(number)));
     let db = harness.state.service_named(&"shop_db".parse().unwrap()).unwrap().id;
-    Cluster { harness, ids: TrialIds::default(), db }
+    let mut cluster = Cluster { harness, ids: TrialIds::default(), db };
+    cluster.set_policy("", "off");
+    cluster
 }
 
 fn restore(edit: impl FnOnce(&mut Restore)) -> StackKind {
@@ -38,7 +40,8 @@ fn snapshots(planned: &Planned) -> Vec<(&str, &str)> {
 
 impl Cluster {
     fn plan(&mut self, user: Option<&User>, stack: &str, kind: StackKind) -> Result<Planned, BackupError> {
-        let request = wire::StartStackOperationRequest { stack: stack.into(), kind: Some(kind) };
+        let request =
+            wire::StartStackOperationRequest { stack: stack.into(), kind: Some(kind), is_partial: false };
         start_for_stack(&self.harness.state, user, &request, self.harness.now, &mut self.ids)
     }
 

@@ -2,6 +2,7 @@
 
 mod health_grace;
 mod routes;
+mod snapshots;
 
 use super::*;
 use crate::{

@@ -3,7 +3,7 @@
 use super::{Result, VolumeCopies, VolumeStepError, create_dir, disk_error};
 use crate::storage::disks::read_disk;
 use nix::sys::statfs::{BTRFS_SUPER_MAGIC, FsType, statfs};
-use std::path::Path;
+use std::{fs, os::unix::fs::MetadataExt, path::Path};
 use worker_core::disk::{Disk, capture_bytes, spare_bytes};
 
 /// `nix` does not define it for musl.
@@ -20,6 +20,13 @@ impl VolumeCopies {
     pub fn disk(&self) -> Result<Disk> {
         create_dir(&self.volumes.named, 0o711)?;
         read_disk(&self.volumes.named).map_err(disk_error(&self.volumes.named))
+    }
+
+    /// Reads the file system of a directory, if that exists and is not on the one of the volumes.
+    pub fn other_disk(&self, dir: &Path) -> Result<Option<Disk>> {
+        let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
+        let is_other = device(dir).is_some() && device(dir) != device(&self.volumes.named);
+        is_other.then(|| read_disk(dir)).transpose().map_err(disk_error(dir))
     }
 
     /// Fails unless a volume's staging directory or dump may grow by more than `bytes`.

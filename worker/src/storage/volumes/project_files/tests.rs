@@ -26,7 +26,7 @@ impl Fixture {
         fs::write(create(&self.volumes, "client").join("page"), text).unwrap();
         let mut archive = tempfile::tempfile().unwrap();
         self.volumes.export("client", None, &mut archive).unwrap();
-        archive.extend(worker_files::END_OF_ARCHIVE);
+        std::io::Write::write_all(&mut archive, &worker_files::END_OF_ARCHIVE).unwrap();
         archive.rewind().unwrap();
         let (digest, own) =
             (ContentDigest::of(Algorithm::Sha256, text.as_bytes()), archive.metadata().unwrap());

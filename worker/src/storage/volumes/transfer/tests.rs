@@ -5,6 +5,7 @@ use proto::{error_chain::full_chain, model::VolumeDevice};
 use std::{cell::Cell, collections::BTreeMap, os::unix::net::UnixListener, process::Command};
 use tar::EntryType;
 use tempfile::TempDir;
+use worker_files::END_OF_ARCHIVE;
 
 /// A data directory with the empty volume `source`.
 struct TestNode {
@@ -33,7 +34,7 @@ impl TestNode {
     fn export(&self) -> Vec<u8> {
         let mut archive = Vec::new();
         self.volumes.export("source", None, &mut archive).unwrap();
-        archive.extend(worker_files::END_OF_ARCHIVE);
+        archive.extend(END_OF_ARCHIVE);
         archive
     }
 
@@ -184,7 +185,7 @@ fn an_import_needs_an_empty_local_volume_and_keeps_its_labels() {
     let device = VolumeDevice { kind: "tmpfs".into(), source: "tmpfs".into(), options: String::new() };
     Record { device: Some(device), ..Record::default() }.write(&dir).unwrap();
     assert!(node.import("source", &one_file()).unwrap_err().contains("not a plain local volume"));
-    assert!(matches!(node.volumes.export("source", io::sink()), Err(TransferError::NotLocal(_))));
+    assert!(matches!(node.volumes.export("source", None, io::sink()), Err(TransferError::NotLocal(_))));
 
     let labeled = Record { labels: [("a".into(), "b".into())].into(), ..Record::default() };
     labeled.write(&dir).unwrap();
@@ -245,14 +246,14 @@ fn an_interrupted_import_is_removed_and_one_in_progress_is_not() {
 fn an_export_counts_sockets_and_fails_if_the_volume_is_removed() {
     let node = TestNode::new();
     UnixListener::bind(node.data("source").join("socket")).unwrap();
-    assert_eq!(node.volumes.export("source", io::sink()).unwrap(), 1);
+    assert_eq!(node.volumes.export("source", None, io::sink()).unwrap(), 1);
 
     node.sh("source", "seq 50000 >file");
     let remove = worker_files::Cutter::new(|_| {
         let _ = NamedVolumes::new(node.dir.path()).remove("source", &|| None);
         Ok(())
     });
-    assert!(matches!(node.volumes.export("source", remove), Err(TransferError::Removed)));
+    assert!(matches!(node.volumes.export("source", None, remove), Err(TransferError::Removed)));
 }
 
 proptest! {
