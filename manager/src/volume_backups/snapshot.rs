@@ -61,7 +61,9 @@ impl Driver<'_> {
             self.pending().errors.clear();
         }
         self.leader.commit(&|state| Ok(ensure_key(state, self.leader.clock))).await?;
-        let probes = try_join_all(parts.iter().map(Self::probe_source)).await?;
+        let probes = try_join_all(parts.iter().map(Self::probe_source))
+            .await
+            .inspect_err(|status| self.note_overrun(status))?;
         for (part, probed) in parts.iter().zip(&probes) {
             checks::restic(&hostname(&self.state(), part.operation.source), probed)?;
         }

@@ -65,7 +65,7 @@ async fn make_room(leader: &VolumeBackups, node: NodeId) -> Result<u64, Status> 
 }
 
 impl Driver<'_> {
-    /// Adds a snapshot to a repository with `write`, unless it is the first and an automatic one, and exceeds the holder's budget.
+    /// Adds a snapshot to a repository with `write`, unless it is an automatic one, and has grown by more than the holder's budget.
     pub(super) async fn within_budget<T>(
         &self,
         set: &BackupSet,
@@ -74,15 +74,18 @@ impl Driver<'_> {
         write: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
         let Location::Node(holder) = to else { return write.await };
+        // One that is known only from a listing has no size.
+        let held = set.snapshots.iter().find(|it| it.locations.contains(&to)).map(|it| it.size_bytes);
+        let growth = if held == Some(0) { 0 } else { snapshot.size_bytes.saturating_sub(held.unwrap_or(0)) };
         if snapshot.is_automatic
-            && set.snapshots.iter().all(|it| !it.locations.contains(&to))
+            && growth > 0
             && let Ok(space) = self.leader.steps.run(holder, Kind::Space(Space {})).await
-            && snapshot.size_bytes > space.free_bytes
+            && growth > space.free_bytes
         {
             return Err(Status::resource_exhausted(format!(
                 "it needs {}, and automatic snapshots may use {} there: free some space, or give it a policy or `off` with \
                  `shoal volume update --backup`",
-                byte_size::format(snapshot.size_bytes),
+                byte_size::format(growth),
                 byte_size::format(space.free_bytes)
             )));
         }

@@ -6,6 +6,7 @@ use futures::future::try_join_all;
 use manager_core::{
     backups,
     queries::credentials::login_of,
+    releases,
     state::{
         State,
         records::{
@@ -87,7 +88,7 @@ impl Driver<'_> {
         let parts = self.parts();
         let kept = try_join_all(parts.iter().map(|part| part.commit_all(labels))).await?.concat();
         let switch = |state: &State| {
-            backups::switch(state, self.operation.id, &kept, Clock::wall()).map_err(of_backup)
+            releases::switch_data(state, self.operation.id, &kept, Clock::wall()).map_err(of_backup)
         };
         self.leader.commit(&switch).await
     }

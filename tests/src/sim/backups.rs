@@ -121,7 +121,7 @@ impl World {
             }
         }
         if is_complete {
-            backups::switch(&round.state, operation.id, &kept, round.now)
+            manager_core::releases::switch_data(&round.state, operation.id, &kept, round.now)
         } else {
             Ok(Transaction::default())
         }

@@ -90,13 +90,13 @@ pub fn backup_room(disk: Disk, held: u64) -> u64 {
     (disk.bytes.available.saturating_sub(held) / 2).min(capture_bytes(disk))
 }
 
-/// Returns how urgently `held` bytes of backups must shrink.
+/// Returns how urgently `held` bytes of backups must shrink. Within their budget they stay, because removing them would gain little.
 pub fn shortage(disk: Disk, held: u64) -> Shortage {
     match disk.bytes.available {
+        available if available >= held => Shortage::None,
         available if available < backup_reserve(disk) / 2 => Shortage::Critical,
         _ if capture_bytes(disk) == 0 => Shortage::Reserve,
-        available if available < held => Shortage::Budget,
-        _ => Shortage::None,
+        _ => Shortage::Budget,
     }
 }
 
@@ -179,8 +179,9 @@ mod tests {
         assert_eq!([0, 20, 70].map(|held| backup_room(used(30), held)), [35, 25, 0]);
         assert_eq!((backup_room(used(86), 0), capture_bytes(used(30))), (4, 60));
         let found =
-            [(60, 40), (60, 41), (90, 0), (96, 0)].map(|(percent, held)| shortage(used(percent), held));
+            [(60, 40), (60, 41), (90, 11), (96, 5)].map(|(percent, held)| shortage(used(percent), held));
         assert_eq!(found, [Shortage::None, Shortage::Budget, Shortage::Reserve, Shortage::Critical]);
+        assert_eq!(shortage(used(96), 1), Shortage::None);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use super::{Node, NodeError};
 use manager::recovery::backup::{KeyFiles, StoredKey};
 use proto::model::{ClusterId, Role};
 use std::io;
+use worker_files::remove_tree;
 
 impl Node {
     pub(super) fn backup_keys(&self) -> KeyFiles {
@@ -26,6 +27,18 @@ impl Node {
             None => files.erase(cluster),
         }
         .map_err(|error| self.key_error(&error))
+    }
+
+    /// Erases the key and the copies of the state, if this node is the holder.
+    pub(super) fn stop_holding(&self, cluster: ClusterId) -> Result<(), NodeError> {
+        if self.backup_key(cluster)?.is_none_or(|stored| stored.holder.is_none()) {
+            return Ok(());
+        }
+        let erased = self
+            .backup_keys()
+            .erase(cluster)
+            .and_then(|()| remove_tree(&self.config.repository_dir().join("cluster")));
+        erased.map_err(|error| self.key_error(&error))
     }
 
     /// Erases the key that a worker had as a manager.

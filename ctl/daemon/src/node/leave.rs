@@ -29,13 +29,20 @@ impl Node {
             return Err(NodeError::HasReplicas);
         }
         managers.set_leaving(true);
-        if notifies && let Err(status) = say_goodbye(&managers, force).await {
+        let notified = if notifies { Some(say_goodbye(&managers, force).await) } else { None };
+        if let Some(Err(status)) = &notified {
             // With force the node leaves though nobody hears it.
             if !force {
                 managers.set_leaving(false);
-                return Err(NodeError::Needed(refusal(&status)));
+                return Err(NodeError::Needed(refusal(status)));
             }
             warn!(reason = status.message(), "cannot notify the managers; leaving anyway");
+        }
+        // If the managers did not respond, this node may have the last copy of the state.
+        if let Some(Ok(())) = notified
+            && let Err(error) = self.stop_holding(managers.membership().cluster)
+        {
+            warn!(%error, "cannot erase the backups of the state that this node held");
         }
         // Only a daemon that stops ends a node's work without waiting for its membership lock.
         let Active { parts, manager, reconciler, background } =

@@ -255,7 +255,7 @@ fn a_missing_proxy_and_a_blocked_switch_are_problems() {
 }
 
 #[test]
-fn unprotected_data_is_counted_and_is_no_problem() {
+fn unprotected_data_is_named_and_is_no_problem() {
     let uploads = VolumeBackupStatus {
         name: "uploads".into(),
         is_unprotected: true,
@@ -265,9 +265,10 @@ fn unprotected_data_is_counted_and_is_no_problem() {
     let backups = ListVolumeBackupsResponse { writable_binds: 2, ..backups_of(vec![database(), uploads]) };
     let status = Status::of(&Observed { backups, ..healthy() }, NOW_MS);
     let expected = "\
-Backups       ok       1 of 2 volumes backed up; 1 volume and 2 host paths unprotected; no bucket
+Backups       notice   1 of 2 volumes backed up; 1 volume and 2 host paths unprotected; no bucket
                        uploads on host-4: 142MB, no snapshot
                        db on host-4: 142MB, last snapshot 5 minutes ago
+  uploads has no backup policy; run 'shoal volume update --backup @hourly uploads'
 ";
     assert!(status.healthy && status.to_string().ends_with(expected), "{status}");
 }

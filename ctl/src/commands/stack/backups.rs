@@ -57,6 +57,11 @@ pub async fn report_automatic(
         Some(failed) if !failed.error.is_empty() => {
             session.printer.warning(&format!("the snapshot before release {number} failed: {}", failed.error))
         }
+        Some(it) if !is_quiet && !it.is_finished => {
+            session
+                .printer
+                .note(&format!("Snapshot {snapshot} from before release {number} is still being stored"));
+        }
         Some(_) if !is_quiet => {
             session.printer.note(&format!("Snapshot {snapshot} has the data from before release {number}"))
         }

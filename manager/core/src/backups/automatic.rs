@@ -86,5 +86,7 @@ pub fn record_overrun(state: &State, id: OperationId) -> Result<Transaction, Bac
 /// Returns since when a set has had no volume, if all its snapshots are automatic.
 pub(super) fn orphaned_at(state: &State, set: &BackupSet, now: Timestamp) -> Option<Timestamp> {
     let is_automatic = !set.snapshots.is_empty() && set.snapshots.iter().all(|it| it.is_automatic);
-    (is_automatic && copy_of(state, set).is_none()).then(|| set.orphaned_at.unwrap_or(now))
+    // Nobody removed the volumes that vanished with a node.
+    (is_automatic && copy_of(state, set).is_none() && state.node(set.node).is_some())
+        .then(|| set.orphaned_at.unwrap_or(now))
 }

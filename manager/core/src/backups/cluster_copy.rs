@@ -140,7 +140,7 @@ impl Schedule {
             return None;
         };
         let request = Some((target.clone(), state.cluster()?.backups.last_at));
-        let fingerprint = fingerprint(state);
+        let fingerprint = fingerprint(state, &target);
         if fingerprint != self.fingerprint {
             self.due_at.get_or_insert(now + CHANGE_DELAY);
         }
@@ -169,8 +169,14 @@ impl Schedule {
 
 /// Hashes what a restore cannot do without. Tasks, replica counts under autoscaling and snapshots change all the time, and a
 /// restore does not need the latest ones.
-fn fingerprint(state: &State) -> u64 {
+fn fingerprint(state: &State, keeper: &Keeper) -> u64 {
     let mut hasher = DefaultHasher::new();
+    // The bucket has all snapshots, which a restore lists. A holder can list only its own.
+    if let Keeper::Holder(_) = keeper {
+        for newest in state.backups().sets.values().filter_map(|set| set.snapshots.first()) {
+            (&newest.id, newest.locations.len()).hash(&mut hasher);
+        }
+    }
     for service in state.services() {
         let version =
             if state.is_autoscaled(service.id) { service.task_version } else { service.spec_version };

@@ -17,14 +17,16 @@ const SHARE: usize = 4;
 /// Returns the transaction that evicts the oldest of the least valuable snapshots. It is empty until the last ones are pruned.
 pub fn evict(state: &State, node: NodeId, shortage: Shortage) -> Transaction {
     let (location, mut candidates) = (Location::Node(node), Vec::new());
-    for set in state.backups().sets.values().filter(|set| !set.is_damaged(location)) {
-        let held = set.snapshots.iter().filter(|it| it.locations.contains(&location));
-        for (position, snapshot) in held.enumerate() {
-            if snapshot.is_evicted_from(location) || !state.protects_data() {
-                return Transaction::default();
-            }
-            let needed = shortage_for(state, set, snapshot, position == 0).filter(|&it| it <= shortage);
-            candidates.extend(needed.map(|needed| (needed, snapshot.created_at, set.id, &snapshot.id)));
+    for set in state.backups().sets.values().filter(|set| !set.is_damaged(location) && state.protects_data())
+    {
+        // A set that cannot be pruned must not keep the others from giving way.
+        if !evicted(state, set, location).is_empty() && set.maintenance_error.is_none() {
+            return Transaction::default();
+        }
+        for (snapshot, needed) in evictable(state, set, location)
+            .filter(|(it, needed)| *needed <= shortage && !it.is_evicted_from(location))
+        {
+            candidates.push(((needed, snapshot.is_pinned), snapshot.created_at, set.id, &snapshot.id));
         }
     }
     candidates.sort();
@@ -38,6 +40,27 @@ pub fn evict(state: &State, node: NodeId, shortage: Shortage) -> Transaction {
         }
     }
     transaction(sets.into_values().map(|set| BackupChange::PutSet(Box::new(set))).collect())
+}
+
+/// Returns the IDs of the evicted snapshots that a location still has, except those that have become indispensable since.
+pub(super) fn evicted<'a>(state: &State, set: &'a BackupSet, location: Location) -> Vec<&'a String> {
+    if set.is_damaged(location) || set.snapshots.iter().all(|it| it.evicted_from.is_empty()) {
+        return Vec::new();
+    }
+    evictable(state, set, location)
+        .filter(|(it, _)| it.is_evicted_from(location))
+        .map(|(it, _)| &it.id)
+        .collect()
+}
+
+fn evictable<'a>(
+    state: &State,
+    set: &'a BackupSet,
+    location: Location,
+) -> impl Iterator<Item = (&'a Snapshot, Shortage)> {
+    let held = set.snapshots.iter().filter(move |it| it.locations.contains(&location));
+    held.enumerate()
+        .filter_map(move |(position, it)| Some((it, shortage_for(state, set, it, position == 0)?)))
 }
 
 /// Returns the shortage at which a snapshot gives way. One that a user took never does, nor one that may be all that is left.
@@ -59,10 +82,5 @@ impl Snapshot {
     /// Returns whether a location has no space for it.
     pub(super) fn is_evicted_from(&self, location: Location) -> bool {
         matches!(location, Location::Node(node) if self.evicted_from.contains(&node))
-    }
-
-    /// Returns whether a location that has no space for it still has it.
-    pub(super) fn awaits_eviction(&self, location: Location) -> bool {
-        self.is_evicted_from(location) && self.locations.contains(&location)
     }
 }

@@ -79,7 +79,7 @@ pub use retention::{expire_with, expired};
 pub use runners::runners;
 pub use schedule::{Due, next_due};
 pub use select::{find_operation, find_snapshot, outdated_sets};
-pub use stacks::{before_release, restored_volumes, start_for_stack};
+pub use stacks::{before_release, release_omissions, restored_volumes, start_for_stack};
 pub use status::{describe, list, target_names};
 pub use switch::{
     bound_directory, due_retirements, overwrites, record_removed, record_renamed, replaced_name, switch,

@@ -146,8 +146,7 @@ impl<'a> Planner<'a> {
             if !owns(user, &volume.owner) {
                 return Err(BackupError::Denied(volume.name.clone()));
             }
-            // The snapshot of a stack reveals nothing, and gives nobody access to a host directory.
-            if operation.kind.touches_volumes() && (operation.stack.is_none() || operation.kind.switches()) {
+            if operation.kind.touches_volumes() {
                 check_access(state, user, operation.target_name(volume))?;
             }
         }
@@ -259,8 +258,16 @@ impl<'a> Planner<'a> {
 
     /// Plans a snapshot of a copy and of those that are captured with it.
     pub fn snapshot(&mut self, copy: &'a VolumeRecord, mode: BackupMode) -> Operation {
-        let copies = Vec::from_iter(captured_with(self.state, copy, mode).into_iter().map(|it| (it, mode)));
+        let reachable = captured_with(self.state, copy, mode)
+            .into_iter()
+            .filter(|it| *it == copy || !self.is_restricted(it));
+        let copies = Vec::from_iter(reachable.map(|it| (it, mode)));
         self.snapshot_of(&copies, mode)
+    }
+
+    /// Returns whether a copy is a host directory that only an admin may reach, and the user is none.
+    pub(super) fn is_restricted(&self, copy: &VolumeRecord) -> bool {
+        needs_request(self.state, copy) && check_admin(self.user, &copy.name).is_err()
     }
 
     /// Plans one snapshot of some copies, each in its own mode.

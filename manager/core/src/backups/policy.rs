@@ -27,6 +27,7 @@ use crate::{
 };
 use proto::model::{
     BackupPolicy, MountKind, NodeId, StackSpec, Template, Timestamp, User, UserRole, stack::stack_of,
+    writers::is_system_path,
 };
 use std::collections::BTreeMap;
 
@@ -63,7 +64,7 @@ pub(super) fn stored_policy<'a>(state: &'a State, name: &str, node: NodeId) -> O
         })
     };
     let default = || match &backups.default_policy {
-        _ if !keeps_data(&slots, name) => None,
+        _ if !keeps_data(&slots, name) || is_system_path(name.as_ref()) => None,
         Some(stored) if stored.policy.cron.is_none() => None,
         // A directory outside the project may be terabytes of media, and only automatic snapshots have a budget.
         Some(stored) if !is_outside_project(state, copy) => Some(stored),
@@ -128,7 +129,14 @@ pub fn set_policy(
         if let Some(policy) = &policy {
             warnings.extend(check_keep(known, policy, "the default backup policy")?);
         }
-        let policy = policy.map(|it| stored(known, it, None, now));
+        // Version 0.4 would take a stored `off` for that of each volume.
+        let is_deferred = !state.protects_data() && policy.as_ref().is_some_and(|it| it.cron.is_none());
+        if is_deferred {
+            warnings.push(
+                "snapshots become automatic when the upgrade is final: repeat this command then".to_owned(),
+            );
+        }
+        let policy = policy.filter(|_| !is_deferred).map(|it| stored(known, it, None, now));
         return Ok((transaction(vec![BackupChange::SetPolicy { volume: None, policy }]), warnings));
     }
     check_name(volume)?;

@@ -4,7 +4,9 @@
 //! week after that. The newest three never expire, nor does the last one from before a loss of data.
 //! Automatic snapshots have a `keep` of their own. Others expire only under a schedule that a user has set.
 
-use super::{automatic, destinations, policy::schedule_of, repositories::is_reachable, update_set};
+use super::{
+    automatic, destinations, eviction::evicted, policy::schedule_of, repositories::is_reachable, update_set,
+};
 use crate::{
     queries::backups::set_of,
     state::{
@@ -34,8 +36,9 @@ pub fn expired(state: &State, set: &BackupSet, location: Location, now: Timestam
     };
     let is_held = |it: &Snapshot| it.locations.contains(&location);
     let mut ids = expired_among(state, set, now, &is_held, &|it| it.locations.iter().any(counts));
-    let evicted = set.snapshots.iter().filter(|it| it.awaits_eviction(location) && !ids.contains(&it.id));
-    ids.extend(Vec::from_iter(evicted.map(|it| it.id.clone())));
+    let evicted =
+        Vec::from_iter(evicted(state, set, location).into_iter().filter(|id| !ids.contains(id)).cloned());
+    ids.extend(evicted);
     ids
 }
 

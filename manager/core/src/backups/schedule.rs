@@ -3,6 +3,7 @@
 use super::{
     automatic,
     concurrency::{NEVER, admits_maintenance, snapshot_start},
+    eviction::evicted,
     expired, maintainable, missing_copies,
     mounts::mounters,
     plan::{Planner, captured_with, is_removable},
@@ -202,13 +203,10 @@ fn maintenance_due(state: &State, set: &BackupSet, now: Timestamp) -> Option<Tim
     let most_expired =
         maintainable(state, set).into_iter().map(|it| expired(state, set, it, now).len()).max()?;
     let lacks_copies = || !missing_copies(state, set, now).is_empty();
-    let must_evict = || {
-        maintainable(state, set)
-            .into_iter()
-            .any(|at| !set.is_damaged(at) && set.snapshots.iter().any(|it| it.awaits_eviction(at)))
-    };
+    let must_evict = || maintainable(state, set).into_iter().any(|at| !evicted(state, set, at).is_empty());
     let has_new_bucket = set.maintained_at < Some(state.backups().target_since);
     let interval = match most_expired {
+        _ if set.maintenance_error.is_some() && must_evict() => RETRY_DELAY,
         // Releases before 0.4 stored errors without a count.
         _ if set.maintenance_error.is_some() && !has_new_bucket => {
             set.maintenance_failures.checked_sub(1).map_or(HOUR, |retries| {

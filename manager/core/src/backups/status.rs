@@ -26,7 +26,7 @@ use crate::{
     volumes::is_left_behind,
 };
 use proto::{
-    model::{BackupMode, Timestamp, User},
+    model::{BackupMode, Timestamp, User, writers::is_system_path},
     wire,
 };
 use std::collections::BTreeSet;
@@ -142,7 +142,9 @@ fn of_copy(
             })
             .and_then(|set| missing_copy(state, set))
             .unwrap_or_default(),
-        is_unprotected: policy.is_none() && keeps_data(&slots, &copy.name),
+        is_unprotected: policy.is_none()
+            && keeps_data(&slots, &copy.name)
+            && !is_system_path(copy.name.as_ref()),
         is_unreachable: !is_ready(state, copy.node),
         is_removed: false,
         has_standby: group.is_some_and(|it| it.pair.standby.is_some()),

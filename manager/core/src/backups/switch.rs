@@ -106,9 +106,7 @@ pub fn switch(
         expect.push(Expect { object, version: state.version_of(object) });
         switch_part(state, &part, kept, &mut switched);
     }
-    let Switched { mut changes, records, mut notes } = switched;
-    let (mut steps, step_notes) = crate::releases::after_restore(state, operation, now);
-    notes.extend(step_notes);
+    let Switched { mut changes, records, notes } = switched;
     let error = (!lost.is_empty()).then(|| BackupError::RemovedInSwitch(lost.join(", ")).to_string());
     changes.push(finished(operation, error, notes, now));
     // Its plan has the bindings from before this switch.
@@ -117,9 +115,7 @@ pub fn switch(
             "the earlier restore of the stack has ended meanwhile: check the data, and retry if needed";
         changes.push(finished(successor, Some(error.to_owned()), Vec::new(), now));
     }
-    steps.expect.extend(expect);
-    steps.changes.splice(..0, [Change::ChangeBackups(changes), Change::ChangeVolumes(records)]);
-    Ok(steps)
+    Ok(Transaction { expect, changes: vec![Change::ChangeBackups(changes), Change::ChangeVolumes(records)] })
 }
 
 /// The effects of a switch.

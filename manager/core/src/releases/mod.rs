@@ -30,4 +30,4 @@ pub use order::{is_step, waiting_for};
 pub use rollback::{RollbackError, rollback};
 pub use route_check::RouteRates;
 pub use start::{Deployment, Started, deploy};
-pub(crate) use unseen_steps::after_restore;
+pub use unseen_steps::switch_data;

@@ -93,7 +93,7 @@ pub(super) fn rollback_except(
     registry_login::give(state, &mut whole.transaction, &logins);
     let (transaction, latest) = (whole.transaction.clone(), state.latest_release(stack.id));
     if start::changes_nothing(&whole, latest) {
-        return Ok(Started { whole, transaction, release: None });
+        return Ok(Started { whole, transaction, release: None, needs_snapshot: false });
     }
     let mut progress =
         start::follow(state, &whole, &spec, latest, now, |name| batch::applied_phase(&whole, name, now));

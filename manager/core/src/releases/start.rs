@@ -52,6 +52,8 @@ pub struct Started {
     pub transaction: Transaction,
     /// The release to wait for; `None` if there is nothing to do.
     pub release: Option<u64>,
+    /// Whether it needs an automatic snapshot, even if none could be planned.
+    pub needs_snapshot: bool,
 }
 
 /// Validates a deployment, and starts its release.
@@ -116,14 +118,24 @@ pub fn deploy(
     }
     let is_idle = known.is_some() && changes_nothing(&whole, latest) && release.progress.services.is_empty();
     if is_idle {
-        return Ok(Started { transaction: whole.transaction.clone(), whole, release: None });
+        return Ok(Started {
+            transaction: whole.transaction.clone(),
+            whole,
+            release: None,
+            needs_snapshot: false,
+        });
     }
     if let Some(running) = latest.filter(|latest| repeats(&release, latest)) {
-        return Ok(Started { whole, transaction: Transaction::default(), release: Some(running.number) });
+        return Ok(Started {
+            whole,
+            transaction: Transaction::default(),
+            release: Some(running.number),
+            needs_snapshot: false,
+        });
     }
-    let snapshot = snapshot.filter(|_| {
-        options.is_ordered && release.origin.snapshot.is_empty() && may_change_data(state, &release)
-    });
+    let needs_snapshot =
+        options.is_ordered && release.origin.snapshot.is_empty() && may_change_data(state, &release);
+    let snapshot = snapshot.filter(|_| needs_snapshot);
     release.snapshot = snapshot.as_ref().map(|it| it.operation.id);
     let ready = if snapshot.is_some() { BTreeSet::new() } else { batch::ready(state, &release) };
     let batch = Batch { state, release: &release, contents: Some(&contents), ids, now };
@@ -136,7 +148,10 @@ pub fn deploy(
             .push(Change::AddRelease { stack: stack.id, release: Box::new(baseline(state, stack)) });
         number += 1;
     }
-    Ok(started(state, whole, transaction, Release { number, progress, ..release }))
+    Ok(Started {
+        needs_snapshot,
+        ..started(state, whole, transaction, Release { number, progress, ..release })
+    })
 }
 
 /// Returns whether a release runs a step, or changes the image of a service that writes data.
@@ -160,7 +175,7 @@ pub(super) fn started(
     let (object, number) = (ObjectId::Stack(whole.stack), release.number);
     transaction.expect.push(Expect { object, version: state.version_of(object) });
     transaction.changes.push(Change::AddRelease { stack: whole.stack, release: Box::new(release) });
-    Started { whole, transaction, release: Some(number) }
+    Started { whole, transaction, release: Some(number), needs_snapshot: false }
 }
 
 /// Returns a first release of `spec`, with the networks, secrets and configs that it has in `state`.

@@ -3,18 +3,19 @@
 
 use super::{order, start, verdict};
 use crate::{
-    backups::transaction,
+    backups::{self, BackupError, transaction},
+    queries::dependencies::dependencies,
     stacks,
     state::{
         Change, Expect, ObjectId, State, Transaction,
         records::{
-            backups::{BackupChange, Operation, OperationKind, OperationVolume},
+            backups::{BackupChange, Operation, OperationId, OperationKind, OperationVolume},
             releases::{Options, Origin, Phase, Release},
             volumes::Owner,
         },
     },
 };
-use proto::model::{Name, Service, Stack, Timestamp, retired::Retired};
+use proto::model::{Name, NodeId, Service, Stack, Timestamp, retired::Retired};
 use std::collections::BTreeSet;
 
 /// Returns whether the last run of a step is missing from its stack's data.
@@ -22,12 +23,35 @@ pub(super) fn is_unseen(state: &State, step: &Service) -> bool {
     state.backups().unseen_steps.get(&step.id) == Some(&step.task_version)
 }
 
-/// Returns what goes with the switch of a restore, and the notes for its user.
-pub(crate) fn after_restore(
+/// Returns the [switch](backups::switch) of a restore or move, with what follows from it for the steps of its stack.
+pub fn switch_data(
     state: &State,
-    operation: &Operation,
+    id: OperationId,
+    kept: &[(NodeId, String)],
     now: Timestamp,
-) -> (Transaction, Vec<String>) {
+) -> Result<Transaction, BackupError> {
+    let mut switch = backups::switch(state, id, kept, now)?;
+    let Some(operation) = state.backups().operation(id).filter(|it| !it.is_finished()) else {
+        return Ok(switch);
+    };
+    let (steps, notes) = after_restore(state, operation, now);
+    for change in &mut switch.changes {
+        let Change::ChangeBackups(changes) = change else { continue };
+        for change in changes {
+            if let BackupChange::PutOperation(finished) = change
+                && finished.id == id
+            {
+                finished.notes.extend_from_slice(&notes);
+            }
+        }
+    }
+    switch.expect.extend(steps.expect);
+    switch.changes.extend(steps.changes);
+    Ok(switch)
+}
+
+/// Returns what goes with the switch of a restore, and the notes for its user.
+fn after_restore(state: &State, operation: &Operation, now: Timestamp) -> (Transaction, Vec<String>) {
     let stack = match &operation.volumes[0].owner {
         Owner::Stack(name) => name.parse().ok().and_then(|name| state.stack_named(&name)),
         Owner::None | Owner::Ambiguous => None,
@@ -89,6 +113,14 @@ fn rerun(state: &State, stack: &Stack, latest: &Release, steps: BTreeSet<Name>, 
         logins: latest.logins.clone(),
         ..start::record(state, stack.spec.clone(), now)
     };
+    // A release waits only for the dependencies that it follows, and the clone has restarted them.
+    for name in steps.iter().flat_map(|step| dependencies(&stack.spec, step)).map(|it| &it.service) {
+        if let Some(service) = state.service_named(name) {
+            let applied =
+                Phase::Applied { revision: service.revision.number, since: Some(now), ready_since: None };
+            release.progress.services.insert(name.clone(), applied);
+        }
+    }
     release.progress.services.extend(steps.iter().map(|name| (name.clone(), Phase::Waiting)));
     Release { reruns: steps, ..release }
 }

@@ -201,6 +201,9 @@ impl ControlService {
         let deployment =
             Deployment { spec, contents, logins, origin, options: request.options, replaced, snapshot };
         let started = deploy(&state, deployment, &ids, self.clock.now()).map_err(of_refusals)?;
+        if started.needs_snapshot {
+            warnings.extend(manager_core::backups::release_omissions(&state, stack.as_str()));
+        }
         let mut volumes = declared;
         volumes.changes.extend(backup_policies.changes.iter().cloned().chain(replicated.changes));
         volumes.expect = replicated.expect;
@@ -285,7 +288,7 @@ impl ControlService {
 
     /// Returns `None` if a concurrent change made the plan stale.
     async fn commit_plan(&self, plan: Plan) -> Result<Option<ApplyStackResponse>, Status> {
-        let Plan { started: Started { whole, transaction, release }, services, warnings, .. } = plan;
+        let Plan { started: Started { whole, transaction, release, .. }, services, warnings, .. } = plan;
         if !transaction.changes.is_empty() {
             match self.store.propose(transaction).await {
                 Ok(_) => info!(stack = %whole.stack, "stack changed"),

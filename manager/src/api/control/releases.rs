@@ -67,7 +67,7 @@ impl ControlService {
             })?;
             stacks::check_volumes(&state, &started.whole, &[])?;
             let source = sources::rolled_back(&state, &stack.spec.name, &started, Clock::wall());
-            let Started { whole, mut transaction, release } = started;
+            let Started { whole, mut transaction, release, .. } = started;
             transaction.changes.extend(source);
             self.check_route_secrets(&state, &transaction)?;
             if !transaction.changes.is_empty() {

@@ -3,7 +3,7 @@
 use crate::{
     backups::{
         mounts::{keeps_data, mounters},
-        policy::is_copyable,
+        policy::{is_copyable, needs_request},
         policy_of,
     },
     queries::{
@@ -20,7 +20,7 @@ use crate::{
     },
 };
 use proto::{
-    model::{BackupMode, NodeId, ServiceSpec, SlotKey, stack::stack_of},
+    model::{BackupMode, NodeId, ServiceSpec, SlotKey, stack::stack_of, writers::is_system_path},
     wire::StackSnapshot,
 };
 use std::{
@@ -51,6 +51,8 @@ pub(in crate::backups) fn members<'a>(state: &'a State, stack: &str) -> Vec<Memb
         let (name, node) = (copy.name.as_str(), copy.node);
         let is_scheduled = policy_of(state, name, node).map(|it| it.cron.is_some());
         let is_used = if has_services { is_written(name, node) } else { copy.status != Status::Unused };
+        // The host's own files are no data of the stack, unless an admin has named them.
+        let is_used = is_used && !(is_system_path(name.as_ref()) && needs_request(state, copy));
         if is_copyable(state, copy) && (is_used || is_scheduled == Some(true)) {
             let is_off = is_scheduled == Some(false);
             members.push(Member { name, node, copy: Some(copy), set: set_of(state, copy), is_off });
@@ -82,7 +84,11 @@ pub(super) fn omissions(state: &State, stack: &str, members: &[Member<'_>]) -> B
         let mut slots = mounters(state, &copy.name, copy.node);
         slots.retain(|it| stack_of(&it.spec.labels) == Some(stack));
         let is_off = state.backups().policies.get(&copy.name).is_some_and(|it| it.policy.cron.is_none());
-        if is_off || !keeps_data(&slots, &copy.name) || members.iter().any(|it| it.copy == Some(copy)) {
+        if is_off
+            || is_system_path(copy.name.as_ref())
+            || !keeps_data(&slots, &copy.name)
+            || members.iter().any(|it| it.copy == Some(copy))
+        {
             continue;
         }
         let cause = match &copy.owner {

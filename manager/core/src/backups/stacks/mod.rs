@@ -72,19 +72,39 @@ pub fn start_for_stack(
     planner.admit(operation)
 }
 
-/// Plans the snapshot before a release, of the stack's volumes that have a schedule and can be taken now.
+/// Returns the volumes of a stack that have a schedule, each with its mode if the snapshot before a release can take it now.
+fn release_copies<'a>(state: &'a State, stack: &str) -> Vec<(&'a VolumeRecord, Option<BackupMode>)> {
+    let copies = members(state, stack)
+        .into_iter()
+        .filter_map(|it| it.copy)
+        .filter(|it| it.status != Status::Unused && state.protects_data());
+    let scheduled = copies.filter_map(|it| {
+        Some((it, policy_of(state, &it.name, it.node).filter(|it| it.cron.is_some())?.mode))
+    });
+    // Mode `live` reads the files after the release has gone on, and mode `stop` would interrupt the service.
+    let fits = |copy, mode| matches!(mode, BackupMode::Freeze | BackupMode::Dump) && !is_unfit(state, copy);
+    let all = Vec::from_iter(
+        scheduled
+            .map(|(it, mode)| (it, Some(mode).filter(|&mode| fits(it, mode) && is_ready(state, it.node)))),
+    );
+    let is_too_many = all.len() > STACK_VOLUMES_MAX;
+    all.into_iter().map(|(it, mode)| (it, mode.filter(|_| !is_too_many))).collect()
+}
+
+/// Returns a warning if the snapshot before a release leaves volumes out.
+pub fn release_omissions(state: &State, stack: &str) -> Option<String> {
+    let omitted = release_copies(state, stack).into_iter().filter(|(_, mode)| mode.is_none());
+    let names = Vec::from_iter(omitted.map(|(it, _)| it.name.as_str())).join(", ");
+    (!names.is_empty()).then(|| {
+        format!("no snapshot of {names} is taken before this release: to require one, deploy with --snapshot")
+    })
+}
+
+/// Plans the snapshot before a release.
 pub fn before_release(state: &State, stack: &str, now: Timestamp, ids: &mut dyn IdSource) -> Option<Planned> {
-    let mode_of = |copy: &VolumeRecord| {
-        let policy = policy_of(state, &copy.name, copy.node).filter(|it| it.cron.is_some())?;
-        let is_taken = copy.status != Status::Unused && is_ready(state, copy.node) && !is_unfit(state, copy);
-        is_taken.then_some(policy.mode)
-    };
-    let members = members(state, stack);
-    let copies = Vec::from_iter(members.iter().filter_map(|it| Some((it.copy?, mode_of(it.copy?)?))));
-    if !(1..=STACK_VOLUMES_MAX).contains(&copies.len())
-        || !state.protects_data()
-        || state.backups().is_standby
-    {
+    let copies =
+        Vec::from_iter(release_copies(state, stack).into_iter().filter_map(|(it, mode)| Some((it, mode?))));
+    if copies.is_empty() || state.backups().is_standby {
         return None;
     }
     let mut planner = Planner::new(state, None, now, ids);
@@ -166,9 +186,9 @@ impl<'a> Planner<'a> {
         }
         for copy in members.iter().filter(|it| !it.is_off).filter_map(|it| it.copy) {
             let name = &copy.name;
-            if needs_request(state, copy) && !state.protects_data() {
+            if self.is_restricted(copy) || needs_request(state, copy) && !state.protects_data() {
                 self.omissions.push(format!(
-                    "{name} is left out, because it is outside the project: to include it from now on, run `shoal \
+                    "{name} is left out, because it is outside the project: to include it from now on, let an admin run `shoal \
                      volume snapshot create {}`",
                     quote_if_needed(name)
                 ));

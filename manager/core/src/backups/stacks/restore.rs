@@ -90,7 +90,17 @@ impl<'a> Planner<'a> {
             return Err(BackupError::NoStack(stack.to_owned()));
         }
         self.omissions.extend(omissions(state, stack, &targets));
-        sources.retain(|it| !it.is_off);
+        sources.retain(|it| !it.is_off && !it.copy.is_some_and(|copy| self.is_restricted(copy)));
+        targets.retain(|it| {
+            let is_restricted = !it.is_off && it.copy.is_some_and(|copy| self.is_restricted(copy));
+            if is_restricted {
+                self.omissions.push(format!(
+                    "{} is not restored: it is outside the project, which needs an admin",
+                    it.name
+                ));
+            }
+            !is_restricted
+        });
         targets.retain(|it| {
             let is_away = !is_ready(state, it.node) && is_per_node(state, it.name, it.node);
             if is_away {

@@ -74,7 +74,7 @@ fn the_default_policy_covers_a_project_path_which_is_restored_with_its_volumes()
 }
 
 #[test]
-fn a_default_policy_of_any_release_covers_only_the_paths_in_the_project() {
+fn a_default_policy_of_any_release_leaves_paths_outside_the_project_automatic() {
     for is_in_project in [true, false] {
         let (mut cluster, _) = Cluster::with_path(is_in_project);
         cluster.set_policy("", "@hourly");
@@ -82,7 +82,11 @@ fn a_default_policy_of_any_release_covers_only_the_paths_in_the_project() {
         let policy = Some(Box::new(StoredPolicy { covers_all_storage: false, ..default }));
         cluster.harness.apply(&transaction(vec![BackupChange::SetPolicy { volume: None, policy }]));
         let listed = list(&cluster.harness.state, None, &Default::default(), cluster.harness.now);
-        assert_eq!(listed.writable_binds, u32::from(!is_in_project));
+        let policy = policy_of(&cluster.harness.state, PATH, id(1)).unwrap().to_string();
+        assert_eq!(
+            (listed.writable_binds, policy.as_str()),
+            (0, if is_in_project { "@hourly" } else { "@hourly,keep=7d" })
+        );
         cluster.set_policy(PATH, "@daily");
         assert!(!cluster.status().is_unprotected);
     }
@@ -149,4 +153,22 @@ fn a_move_names_a_parent_that_another_stack_mounts_but_not_its_service() {
     cluster.complete(moving);
     let notes = cluster.operation(moving).notes.join("\n");
     assert!(notes.contains("other services mount /srv,") && !notes.contains("ops_backup"), "{notes}");
+}
+
+#[test]
+fn automatic_snapshots_give_no_operator_access_to_a_directory_outside_the_project() {
+    let (mut cluster, _) = Cluster::with_path(false);
+    cluster.set_policy("", "@daily");
+    cluster.harness.run_for(MINUTE);
+    while let Some(id) = cluster.start_due() {
+        cluster.store(id);
+    }
+    let (state, selector) =
+        (&cluster.harness.state, wire::VolumeSnapshotSelector { volume: PATH.into(), ..Default::default() });
+    assert!(find_snapshot(state, None, &selector).is_ok());
+    assert!(matches!(
+        find_snapshot(state, Some(&operator_of(&["shop"])), &selector),
+        Err(BackupError::HostDenied(_))
+    ));
+    assert!(!moves_with_node(state, state.volume(PATH, id(1)).unwrap()));
 }

@@ -325,3 +325,11 @@ fn a_restore_is_rejected_if_one_volume_has_lost_its_snapshots() {
     let rejected = cluster.plan(None, "shop", restore(|_| {})).unwrap_err();
     assert_eq!(rejected, BackupError::InstantLost { volume: DATA.into(), id: taken });
 }
+
+#[test]
+fn a_restore_that_lacks_a_volume_is_rejected() {
+    let mut cluster = shop();
+    cluster.take_snapshot();
+    let error = cluster.plan(None, "shop", restore(|_| {})).unwrap_err().to_string();
+    assert!(error.contains(UPLOADS) && error.ends_with("pass --partial"), "{error}");
+}

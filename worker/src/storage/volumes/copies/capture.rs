@@ -101,19 +101,13 @@ impl VolumeCopies {
 
     /// Returns the space that its captures take.
     pub fn captured_bytes(&self) -> u64 {
-        if space::may_reflink(&self.volumes.named) {
-            0
-        } else {
-            self.mirrors().captures.values().map(|it| it.size_bytes).sum()
-        }
+        self.mirrors().captures.values().map(|it| it.size_bytes).sum()
     }
 
     /// Returns the captures that no operation needs, with the space that each takes, the largest first.
     pub fn idle_captures(&self) -> Vec<(String, u64)> {
         let mut found = Vec::new();
-        if space::may_reflink(&self.volumes.named) {
-            return found;
-        }
+        let is_shared = space::may_reflink(&self.volumes.named, &self.volumes.named);
         for dir in entries(&self.volumes.named) {
             let data = self.volumes.named.join(&dir).join(CAPTURE).join(DATA);
             let known = self
@@ -125,12 +119,13 @@ impl VolumeCopies {
             match known {
                 Some((name, size_bytes)) => found.extend(size_bytes.map(|bytes| (name, bytes))),
                 // It is from before a restart, or its pass is running and has the volume's lock.
-                None if data.is_dir() && !dir.starts_with(HIDDEN_PREFIX) => {
+                None if !is_shared && data.is_dir() && !dir.starts_with(HIDDEN_PREFIX) => {
                     found.push((dir, usage::size(&data).unwrap_or(0)))
                 }
                 None => {}
             }
         }
+        found.retain(|(_, bytes)| *bytes > 0);
         found.sort_by_key(|(_, bytes)| Reverse(*bytes));
         found
     }
@@ -148,7 +143,7 @@ impl VolumeCopies {
     }
 }
 
-/// Runs one pass from a source to the `_data` of a directory, within the disk's reserve. Returns the size of the files.
+/// Runs one pass from a source to the `_data` of a directory, within the disk's reserve. Returns the space that the copy takes.
 pub(super) fn mirror_into(
     step: &StepContext,
     name: &str,
@@ -157,7 +152,7 @@ pub(super) fn mirror_into(
     is_live: bool,
     deadline: Option<Instant>,
 ) -> Result<u64> {
-    if !dir.join(DATA).exists() && !space::may_reflink(dir) {
+    if !dir.join(DATA).exists() && !space::may_reflink(source, dir) {
         let size_bytes = usage::size(source).map_err(disk_error(source))?;
         if size_bytes >= space::capture_room(dir)? {
             return Err(VolumeStepError::CaptureTooLarge { name: name.to_owned(), size_bytes });
@@ -177,5 +172,5 @@ pub(super) fn mirror_into(
     let totals = mirror.pass(source, &dir.join(DATA), &dir.join(MIRROR_STATE), &pass).map_err(|error| {
         if is_full.get() { VolumeStepError::Full(name.to_owned()) } else { mirror_error(name, error) }
     })?;
-    Ok(totals.size_bytes)
+    Ok(if space::may_reflink(source, dir) { 0 } else { totals.size_bytes })
 }

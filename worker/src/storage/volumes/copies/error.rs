@@ -124,7 +124,8 @@ impl From<VolumeStepError> for Status {
             VolumeStepError::Exists(_) => Code::AlreadyExists,
             VolumeStepError::Full(_)
             | VolumeStepError::CaptureTooLarge { .. }
-            | VolumeStepError::PauseExceeded(..) => Code::ResourceExhausted,
+            | VolumeStepError::PauseExceeded(..)
+            | VolumeStepError::HasDataDirectory(_) => Code::ResourceExhausted,
             VolumeStepError::Cancelled => Code::Cancelled,
             // The step that made the data has to be repeated.
             VolumeStepError::Incomplete(_) => Code::Aborted,

@@ -24,7 +24,6 @@ impl VolumeCopies {
 
     /// Reads the file system of a directory, if that exists and is not on the one of the volumes.
     pub fn other_disk(&self, dir: &Path) -> Result<Option<Disk>> {
-        let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
         let is_other = device(dir).is_some() && device(dir) != device(&self.volumes.named);
         is_other.then(|| read_disk(dir)).transpose().map_err(disk_error(dir))
     }
@@ -55,6 +54,12 @@ pub(super) fn is_full(dir: &Path) -> bool {
 }
 
 /// Whether a copy in a directory may share the blocks of its source.
-pub(super) fn may_reflink(dir: &Path) -> bool {
-    statfs(dir).is_ok_and(|found| [XFS_SUPER_MAGIC, BTRFS_SUPER_MAGIC].contains(&found.filesystem_type()))
+pub(super) fn may_reflink(source: &Path, dir: &Path) -> bool {
+    device(source) == device(dir)
+        && statfs(dir)
+            .is_ok_and(|found| [XFS_SUPER_MAGIC, BTRFS_SUPER_MAGIC].contains(&found.filesystem_type()))
+}
+
+fn device(path: &Path) -> Option<u64> {
+    fs::metadata(path).map(|found| found.dev()).ok()
 }

@@ -273,9 +273,10 @@ fn only_the_operation_that_completed_a_capture_can_read_it() {
 #[test]
 fn a_capture_goes_with_its_volume_and_is_not_part_of_its_size() {
     let node = Fixture::new();
-    let before = node.copies.probe("db").unwrap();
+    let size = || node.copies.probe("db").unwrap().unwrap().size_bytes;
+    let before = size();
     node.capture().unwrap();
-    assert_eq!(node.copies.probe("db").unwrap(), before);
+    assert_eq!(size(), before);
     node.named.remove("db", &|| None).unwrap();
     assert!(!node.path("db").join(CAPTURE).exists());
     assert_eq!(node.copies.surplus_captures(), ["db"]);
