@@ -150,11 +150,15 @@ impl TestCluster {
         let up = up.map_err(|error| anyhow!("{} {}", full_chain(&error), logs(&roots)))?;
         guard.disarm();
         let cluster = Self { cluster: up.cluster, roots, runtime, dir, lease: None };
-        // Automatic snapshots would pause containers at times that a test does not control. Those that need them turn them on.
         if managers > 0 && !standalone {
-            cluster.shoal_on("m1", &["swarm", "update", "--volume-backup", "off"])?;
+            cluster.stop_automatic_snapshots("m1")?;
         }
         Ok(cluster)
+    }
+
+    /// They would pause containers at times that a test does not control. Those that need them turn them on.
+    fn stop_automatic_snapshots(&self, manager: &str) -> Result<()> {
+        self.shoal_on(manager, &["swarm", "update", "--volume-backup", "off"]).map(drop)
     }
 
     /// Brings the cluster up once more, as people do to have more workers.

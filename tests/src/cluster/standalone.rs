@@ -19,7 +19,8 @@ impl TestCluster {
     /// Creates a cluster on a node.
     pub fn init(&self, node: &str) -> Result<()> {
         let addr = self.node(node).addr().to_string();
-        self.shoal_on(node, &["swarm", "init", "--encrypt=false", "--advertise-addr", &addr]).map(drop)
+        self.shoal_on(node, &["swarm", "init", "--encrypt=false", "--advertise-addr", &addr])?;
+        self.stop_automatic_snapshots(node)
     }
 
     /// Joins a node to a manager's cluster, as `worker` or `manager`.

@@ -22,7 +22,11 @@ fn create(cluster: &TestCluster, state: &std::path::Path, options: &[&str], prog
     let mount = format!("type=bind,source={},target=/state,bind-anywhere", state.display());
     let fixed =
         ["service", "create", "-q", "--name", "web", "--mount", &mount, "--env", "SLOT={{.Task.Slot}}"];
-    let fixed = [&fixed[..], &["--stop-signal", "SIGKILL", "--restart-delay", "100ms"]].concat();
+    let fixed = [
+        &fixed[..],
+        &["--stop-signal", "SIGKILL", "--restart-delay", "100ms", "--label", "shoal.shared=true"],
+    ]
+    .concat();
     cluster.shoal(&[&fixed[..], options, &["test:1"], program].concat())?;
     Ok(())
 }

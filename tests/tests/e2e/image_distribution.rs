@@ -254,7 +254,10 @@ fn the_cluster_pulls_an_external_image_once_and_shares_it_only_with_the_same_cre
         shoal(&cluster, "m1", &format!("service update -d --constraint-rm {NOWHERE} {name}"))?;
         await_versions(&cluster, "m1", name, &everywhere(&cluster, name))?;
         let downloads = registry.blob_downloads(name)?.split_off(before);
-        let is_once = downloads.len() == 2 && downloads[0] != downloads[1];
+        // The update itself may read the config first, for the image's volumes.
+        let pulled =
+            if downloads.len() == 3 && downloads[0] == downloads[1] { &downloads[1..] } else { &downloads };
+        let is_once = pulled.len() == 2 && pulled[0] != pulled[1];
         ensure!(
             is_once,
             "expected one download of the config and one of the layer: {downloads:#?}{}",

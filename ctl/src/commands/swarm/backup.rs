@@ -86,9 +86,7 @@ pub enum BackupFault {
     /// No holder is set.
     #[error("no worker holds the state's backups: choose one with 'shoal swarm backup holder set'")]
     NoHolder,
-    /// The leader failed to write to the holder.
-    #[error("the copy to the holder failed, and will be retried: {0}")]
-    NotHeld(String),
+
     /// Both keys would be read from stdin.
     #[error(
         "--key-file - conflicts with --secret-key-stdin: put the backup key in a file or in {KEY_VARIABLE}"

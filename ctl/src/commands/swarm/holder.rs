@@ -6,10 +6,13 @@ use super::{
     bucket::{list, wait_for_recovery},
 };
 use crate::{
-    args::swarm::backup::HolderCommand, client::Client, commands::retry::until_over, error::CliError,
+    args::swarm::backup::HolderCommand,
+    client::Client,
+    commands::volume_backups::holder::{request, set},
+    error::CliError,
     output::times,
 };
-use proto::wire::{RestoreFromBucketRequest, RestoreOptions, SetStateHolderRequest, StateHolder};
+use proto::wire::{RestoreFromBucketRequest, RestoreOptions, StateHolder};
 
 /// Runs a subcommand.
 pub async fn run(session: &Session, command: HolderCommand) -> Result<(), CliError> {
@@ -32,20 +35,6 @@ pub async fn run(session: &Session, command: HolderCommand) -> Result<(), CliErr
     }
 }
 
-/// Makes a worker the holder, and waits for its first copy.
-pub async fn set(session: &Session, client: &Client, node: String) -> Result<StateHolder, CliError> {
-    request(session, client, node).await?;
-    let holder = until_over(session, &mut client.clone(), async |client: &Client| {
-        let holder = list(client).await?.state_holder;
-        Ok(holder.as_ref().is_none_or(|it| it.copied_at.is_some() || !it.error.is_empty()).then_some(holder))
-    })
-    .await?;
-    match holder.ok_or(BackupFault::NoHolder)? {
-        holder if holder.error.is_empty() => Ok(holder),
-        holder => Err(BackupFault::NotHeld(holder.error).into()),
-    }
-}
-
 /// Runs `swarm backup restore` without a file.
 pub(super) async fn take_over(session: &Session, options: RestoreOptions) -> Result<(), CliError> {
     let client = session.client().await?;
@@ -59,12 +48,6 @@ pub(super) async fn take_over(session: &Session, options: RestoreOptions) -> Res
     print_restored(session, &client, summary).await?;
     restored.warnings.iter().for_each(|warning| session.printer.warning(warning));
     wait_for_recovery(session, &client).await
-}
-
-async fn request(session: &Session, client: &Client, node: String) -> Result<(), CliError> {
-    let response = client.volume_backups().set_state_holder(SetStateHolderRequest { node }).await;
-    response.map_err(CliError::cluster)?.get_ref().warnings.iter().for_each(|it| session.printer.warning(it));
-    Ok(())
 }
 
 async fn current(client: &Client) -> Result<StateHolder, CliError> {

@@ -7,7 +7,8 @@ pub mod backup;
 mod bucket;
 mod ca;
 mod encryption;
-pub mod holder;
+#[cfg(feature = "node")]
+mod holder;
 mod init;
 mod join;
 mod join_token;

@@ -1,5 +1,6 @@
 //! The `shoal volume` commands for backup policies, snapshots, restores and moves.
 
+pub mod holder;
 pub mod operation;
 pub mod policy;
 pub mod restore;

@@ -7,6 +7,7 @@ use super::{
     expired, maintainable, missing_copies,
     mounts::mounters,
     plan::{Planner, captured_with, is_removable},
+    policy::stored_policy,
     policy_of, replaceable,
     retention::{DAY, HOUR},
     select::check_node,
@@ -183,6 +184,13 @@ fn snapshot_due(
     let Some(last) = last.filter(|&at| at <= now + RETRY_DELAY) else {
         return Some(Timestamp::default());
     };
+    // A policy starts with a snapshot, also where automatic ones preceded it.
+    let newest = set.and_then(|set| set.snapshots.first());
+    if newest.is_none_or(|it| it.is_automatic)
+        && stored_policy(state, &copy.name, copy.node).is_some_and(|it| it.since > last && it.since <= now)
+    {
+        return Some(Timestamp::default());
+    }
     if let Some(set) = set.filter(|set| is_automatic && set.overruns > 0) {
         return Some(last + automatic::backoff(set));
     }
@@ -192,7 +200,6 @@ fn snapshot_due(
     // Retrying in mode `stop` would interrupt the service outside its schedule.
     let retries = retries.filter(|_| policy.mode != BackupMode::Stop);
     // Each attempt pauses the service, so one that nobody asked for is repeated only if a snapshot is missing.
-    let newest = set.and_then(|set| set.snapshots.first());
     let retries =
         retries.filter(|_| !is_automatic || newest.is_none_or(|it| last.since(it.created_at) > HOUR / 2));
     let retry = retries.map(|retries| last + proto::backoff::delay(RETRY_DELAY, Duration::MAX, retries));

@@ -128,6 +128,7 @@ mod tests {
             is_busy: true,
             completed: 394 + 37570,
             synced_percent: Some(21),
+            out_of_sync_kib: 109_568,
             ..primary
         };
         let diskless = Status { disk: Disk::Failed, ..Status::default() };

@@ -3,7 +3,11 @@
 use super::{is_ready, role_of};
 use crate::{
     client::Client,
-    commands::{Session, confirmation, node::role, swarm::holder, volume_backups},
+    commands::{
+        Session, confirmation,
+        node::role,
+        volume_backups::{self, holder},
+    },
     error::CliError,
     output::quote,
 };

@@ -126,3 +126,13 @@ fn the_oldest_give_way_first_and_the_newest_only_on_a_full_disk() {
     assert_eq!(held_after(Shortage::Reserve), [1, 0, 0, 1]);
     assert_eq!(held_after(Shortage::Critical), [0, 0, 0, 1]);
 }
+
+#[test]
+fn a_policy_starts_with_a_snapshot_of_its_own() {
+    let mut cluster = automatic(db());
+    cluster.run_hour();
+    cluster.harness.run_for(MINUTE);
+    cluster.set_policy(DATA, "@yearly");
+    assert_eq!([cluster.run_hour().len(), cluster.run_hour().len()], [1, 0]);
+    assert!(!cluster.set().snapshots[0].is_automatic);
+}
