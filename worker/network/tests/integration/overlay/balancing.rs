@@ -270,10 +270,10 @@ async fn syn_retransmissions(namespace: &Namespace) -> String {
 }
 
 /// Connects repeatedly from one port, and checks that one of these containers answers the first SYN each time.
-pub(super) async fn use_port_again(from: &Namespace, to: SocketAddr, serving: [&Member; 2]) {
+pub(super) async fn use_port_again(from: &Namespace, port: u16, to: SocketAddr, serving: [&Member; 2]) {
     let before = syn_retransmissions(from).await;
     for _ in 0..50 {
-        let mut stream = connect_from(from, 4242, to).await.unwrap();
+        let mut stream = connect_from(from, port, to).await.unwrap();
         assert_eq!(syn_retransmissions(from).await, before, "{to}: a SYN was dropped");
         let mut said = Vec::new();
         stream.read_to_end(&mut said).unwrap();
@@ -292,7 +292,7 @@ async fn a_client_that_uses_its_port_again_is_connected_at_once() {
     }
     cluster.serve(&mut table, &[first, second], &[first, second]).await;
     for to in sockets(&table, VIP, 80) {
-        use_port_again(&client.namespace, to, [first, second]).await;
+        use_port_again(&client.namespace, 4242, to, [first, second]).await;
     }
 }
 

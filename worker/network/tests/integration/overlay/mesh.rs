@@ -208,9 +208,11 @@ async fn a_client_outside_that_uses_its_port_again_is_connected_at_once() {
     }
     publish(&cluster, &mut table, &both, &both).await;
     // The first host has one of them, the last one none.
-    for host in [0, 2] {
+    // Each gets its own client port: a container sees the same addresses through both, and its TIME_WAIT socket would reject
+    // sequence numbers that were chosen for the other host.
+    for (host, port) in [(0, 4242), (2, 4243)] {
         for ipv6 in [false, true] {
-            use_port_again(&client, at(host, ipv6, 8080), both).await;
+            use_port_again(&client, port, at(host, ipv6, 8080), both).await;
         }
     }
 }
