@@ -301,7 +301,12 @@ fn the_cluster_pulls_an_external_image_once_and_shares_it_only_with_the_same_cre
     ))?;
     await_versions(&cluster, "m1", "second", &only_on("w3", "private"))?;
     let after = registry.blob_downloads("private")?;
-    ensure!(!before.is_empty() && after == before, "w3 did not get the blobs from w1: {after:#?}");
+    // The manager reads the config, which is the first download, for the image's volumes.
+    let is_config = |digest: &String| before.first() == Some(digest);
+    ensure!(
+        after.len() <= before.len() + 1 && after[before.len()..].iter().all(is_config) && !before.is_empty(),
+        "w3 did not get the blobs from w1: {after:#?}"
+    );
 
     // w1 has the image, and would run it without credentials.
     let token = user_token(&cluster, "stan", "operator", &["shop"])?;
