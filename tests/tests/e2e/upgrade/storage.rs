@@ -51,6 +51,10 @@ fn releases_project_files_snapshots_alerts_and_bridges_survive_an_upgrade() -> R
     create_bridge(&cluster, &released)?;
     let snapshot = back_up(&app, &bucket)?;
     let receivers = Receivers::start(&cluster, &ntfy)?;
+    // The stack's other volume would get automatic snapshots with the upgrade.
+    let names = shoal(&cluster, "volume ls --cluster --format {{.Name}}")?;
+    let other = names.lines().find(|name| name.starts_with("site_")).context("the site has no volume")?;
+    shoal(&cluster, &format!("volume update --backup off {other}"))?;
     let before = observe(&cluster)?;
 
     for node in ["w1", "m1"] {
