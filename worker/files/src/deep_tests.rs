@@ -130,3 +130,18 @@ fn a_tree_is_copied_as_deep_as_paths_may_be_long() {
     nest(&top.join("copy"), &"n".repeat(255), 20);
     assert!(matches!(copy("copy"), Err(FilesError::Deep { .. })));
 }
+
+#[test]
+fn files_around_directories_are_removed_in_several_batches() {
+    let (outside, top) = world();
+    for number in 0..1000 {
+        let path = top.join(number.to_string());
+        if number % 400 == 0 {
+            fs::create_dir_all(path.join("inner")).unwrap();
+        } else {
+            fs::write(path, "").unwrap();
+        }
+    }
+    remove_tree(&top).unwrap();
+    assert!(outside.path().join("secret").exists() && !top.exists());
+}

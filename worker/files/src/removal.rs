@@ -2,13 +2,22 @@
 
 use crate::Walk;
 use rustix::{
-    fs::{AtFlags, unlinkat},
+    fs::{AtFlags, FileType, unlinkat},
     io::Errno,
 };
-use std::{ffi::CStr, fs, io, path::Path};
+use std::{
+    ffi::{CStr, CString},
+    fs, io,
+    panic::resume_unwind,
+    path::Path,
+    thread,
+};
 
 /// How often a folder is gone through whose folders don't become empty: somebody fills them.
 const PASSES_MAX: u8 = 100;
+/// Files are unlinked in batches, a share of each by another thread: on a disk with `discard`, every unlink waits for the device.
+const BATCH_FILES: usize = 256;
+const FILES_PER_THREAD: usize = 16;
 
 /// Removes a folder with all that is in it, however much that is; fine if there is none. Links are removed and not followed, and
 /// nothing is taken from what is mounted there.
@@ -27,8 +36,18 @@ fn try_to_remove(path: &Path) -> io::Result<()> {
     // Of this folder, and of each above: how often it was begun anew.
     let mut passes = vec![0];
     let mut has_folders = false;
+    let mut files = Vec::new();
     loop {
-        if let Some(entry) = walk.next_entry()? {
+        let entry = walk.next_entry()?;
+        if let Some(file) =
+            entry.as_ref().filter(|it| it.file_type() == FileType::RegularFile && files.len() < BATCH_FILES)
+        {
+            files.push(file.file_name().to_owned());
+            continue;
+        }
+        has_folders |= !remove_all(&walk, &files)?;
+        files.clear();
+        if let Some(entry) = entry {
             if !remove(&walk, entry.file_name())?
                 && let Some(folder) = walk.open(entry.file_name())?
             {
@@ -51,6 +70,21 @@ fn try_to_remove(path: &Path) -> io::Result<()> {
             return fs::remove_dir(path);
         }
     }
+}
+
+/// Unlinks files of the current directory. Returns `false` if one has become a directory that is not empty.
+fn remove_all(walk: &Walk, names: &[CString]) -> io::Result<bool> {
+    let remove_each = |names: &[CString]| {
+        names.iter().try_fold(true, |all, name| io::Result::Ok(remove(walk, name)? && all))
+    };
+    let mut shares = names.chunks(FILES_PER_THREAD);
+    let own = shares.next().unwrap_or_default();
+    thread::scope(|scope| {
+        let threads = Vec::from_iter(shares.map(|share| scope.spawn(move || remove_each(share))));
+        threads.into_iter().try_fold(remove_each(own)?, |all, it| {
+            Ok(it.join().unwrap_or_else(|panic| resume_unwind(panic))? && all)
+        })
+    })
 }
 
 /// Removes what has a name in the folder; `false` if that is a folder which is not empty.
