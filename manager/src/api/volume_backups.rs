@@ -223,7 +223,7 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
         let (holder, transaction) = backups::cluster_copy::set_holder(&state, &node).map_err(of_backup)?;
         let former = state.backups().state_holder.as_ref().map(|it| it.node);
         if holder == former {
-            return Ok(Response::new(wire::SetStateHolderResponse::default()));
+            return Ok(Response::new(wire::SetStateHolderResponse {}));
         }
         if let Some(holder) = holder {
             // It may have the backups of a cluster that it was in before.
@@ -235,16 +235,15 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
             format!("make node {node} hold the state's backups and their key")
         };
         self.commit(&author, transaction, action).await?;
-        let mut warnings = Vec::new();
-        if let Some(former) = former
-            && let Err(status) = self.bucket.release(former).await
-        {
-            warnings.push(format!(
-                "the former holder still has the backup key: {}; erase its directory backup-keys",
-                status.message()
-            ));
+        if let Some(former) = former {
+            self.bucket.release(former).await.map_err(|status| {
+                Status::failed_precondition(format!(
+                    "the former holder still has the backup key: {}; erase its directory backup-keys",
+                    status.message()
+                ))
+            })?;
         }
-        Ok(Response::new(wire::SetStateHolderResponse { warnings }))
+        Ok(Response::new(wire::SetStateHolderResponse {}))
     }
 
     async fn resume_backups(

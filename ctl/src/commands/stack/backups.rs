@@ -51,8 +51,16 @@ pub async fn report_automatic(
     is_quiet: bool,
 ) {
     let request = ListVolumeBackupsRequest { stack: stack.to_owned(), ..Default::default() };
-    let Ok(listed) = client.volume_backups().list_volume_backups(request).await else { return };
     let Release { number, snapshot, .. } = release;
+    let listed = match client.volume_backups().list_volume_backups(request).await {
+        Ok(listed) => listed,
+        Err(status) => {
+            let cause = status.message();
+            return session
+                .printer
+                .warning(&format!("cannot check the snapshot before release {number}: {cause}"));
+        }
+    };
     match listed.get_ref().operations.iter().find(|it| it.kind == "snapshot" && it.snapshot == *snapshot) {
         Some(failed) if !failed.error.is_empty() => {
             session.printer.warning(&format!("the snapshot before release {number} failed: {}", failed.error))

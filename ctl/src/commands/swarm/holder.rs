@@ -23,7 +23,7 @@ pub async fn run(session: &Session, command: HolderCommand) -> Result<(), CliErr
         }
         HolderCommand::Rm => {
             let former = current(&client).await?;
-            request(session, &client, String::new()).await?;
+            request(&client, String::new()).await?;
             Ok(session.printer.line(&former.hostname)?)
         }
         HolderCommand::Show => {

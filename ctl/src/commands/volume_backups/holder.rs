@@ -11,7 +11,7 @@ use tonic::Status;
 
 /// Makes a worker the holder, and waits for its first copy.
 pub async fn set(session: &Session, client: &Client, node: String) -> Result<StateHolder, CliError> {
-    request(session, client, node).await?;
+    request(client, node).await?;
     let holder = until_over(session, &mut client.clone(), async |client: &Client| {
         let holder = overview(client).await?.state_holder;
         let holder = holder.ok_or_else(|| Status::failed_precondition("the holder was removed meanwhile"))?;
@@ -26,8 +26,7 @@ pub async fn set(session: &Session, client: &Client, node: String) -> Result<Sta
 }
 
 /// Sets the holder or, with an empty name, removes it.
-pub async fn request(session: &Session, client: &Client, node: String) -> Result<(), CliError> {
+pub async fn request(client: &Client, node: String) -> Result<(), CliError> {
     let response = client.volume_backups().set_state_holder(SetStateHolderRequest { node }).await;
-    response.map_err(CliError::cluster)?.get_ref().warnings.iter().for_each(|it| session.printer.warning(it));
-    Ok(())
+    response.map(drop).map_err(CliError::cluster)
 }

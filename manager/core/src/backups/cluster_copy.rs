@@ -9,6 +9,7 @@ use crate::{
     queries::find,
     state::{
         State, Transaction,
+        derived::nodes::hostname,
         records::backups::{BackupChange, ClusterCopy, Location, StateHolder},
     },
 };
@@ -99,6 +100,12 @@ pub fn set_holder(state: &State, name: &str) -> Result<(Option<NodeId>, Transact
         }
     }
     let id = node.map(|it| it.id);
+    // Only the former holder can erase its copy of the key.
+    if let Some(former) =
+        state.backups().state_holder.as_ref().filter(|it| Some(it.node) != id && !is_ready(state, it.node))
+    {
+        return Err(BackupError::HolderDown(hostname(state, former.node)));
+    }
     Ok((id, transaction(vec![BackupChange::SetStateHolder(id)])))
 }
 

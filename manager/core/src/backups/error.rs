@@ -22,8 +22,14 @@ pub enum BackupError {
     Node(#[from] FindError),
     #[error(transparent)]
     Busy(#[from] Busy),
-    #[error("not all data of the stack is covered: {0}; to go on without it, pass --partial")]
+    #[error(
+        "not all data of the stack is covered: {0}; to go on without it, pass --partial to `shoal stack snapshot` or `shoal stack restore`"
+    )]
     Partial(String),
+    #[error(
+        "the holder {0} is down, and cannot erase the backup key: start it, or if it is lost, run `shoal node rm {0}`"
+    )]
+    HolderDown(String),
     #[error("volume {0} is outside your stacks")]
     Denied(String),
     #[error("{0} is a directory of the host: ask an admin to do this")]

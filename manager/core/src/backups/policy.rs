@@ -131,6 +131,11 @@ pub fn set_policy(
         }
         // Version 0.4 would take a stored `off` for that of each volume.
         let is_deferred = !state.protects_data() && policy.as_ref().is_some_and(|it| it.cron.is_none());
+        if is_deferred && known.is_none() {
+            return Err(BackupError::Invalid(
+                "automatic snapshots can be turned off only after `shoal swarm upgrade --finalize`, which starts them",
+            ));
+        }
         if is_deferred {
             warnings.push(
                 "snapshots become automatic when the upgrade is final: repeat this command then".to_owned(),

@@ -136,3 +136,21 @@ fn a_policy_starts_with_a_snapshot_of_its_own() {
     assert_eq!([cluster.run_hour().len(), cluster.run_hour().len()], [1, 0]);
     assert!(!cluster.set().snapshots[0].is_automatic);
 }
+
+#[test]
+fn off_fails_before_the_upgrade_is_final_if_it_changes_nothing() {
+    let mut cluster = automatic(db());
+    cluster.harness.edit_cluster(|it| it.feature_level = 14);
+    let off = set_policy(&cluster.harness.state, None, "", Some("off".parse().unwrap()), cluster.harness.now);
+    assert!(off.unwrap_err().to_string().contains("--finalize"));
+}
+
+#[test]
+fn a_holder_that_is_down_is_not_replaced() {
+    let mut cluster = automatic(db());
+    cluster.harness.apply(&transaction(vec![BackupChange::SetStateHolder(Some(id(2)))]));
+    let remove = |cluster: &Cluster| crate::backups::cluster_copy::set_holder(&cluster.harness.state, "");
+    assert!(remove(&cluster).is_ok());
+    cluster.lose(id(2));
+    assert!(matches!(remove(&cluster), Err(BackupError::HolderDown(_))));
+}
