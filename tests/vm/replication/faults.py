@@ -133,7 +133,8 @@ def a_stale_standby_is_repaired(db):
     directory = db.standby.sh(f"dirname {DATA}/volumes/.replicated/*/image")
     stale = f"dd if=/dev/urandom of={directory}/image bs=4k seek=200000 count=3 conv=notrunc,fsync"
     db.standby.sh(f"{stale} && rm {directory}/verified")
-    db.standby.wait(f"test -e {directory}/verified")
+    # An emulated guest hashes about 4 MB/s.
+    db.standby.wait(f"test -e {directory}/verified", timeout=1200)
     db.standby.wait("grep 'oos:0$' /proc/drbd")
 
 
