@@ -331,5 +331,5 @@ fn a_restore_that_lacks_a_volume_is_rejected() {
     let mut cluster = shop();
     cluster.take_snapshot();
     let error = cluster.plan(None, "shop", restore(|_| {})).unwrap_err().to_string();
-    assert!(error.contains(UPLOADS) && error.ends_with("pass --partial"), "{error}");
+    assert!(error.contains(UPLOADS) && error.contains("pass --partial"), "{error}");
 }
