@@ -62,8 +62,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
     for opt in OPTIONS {
         let Some(values) = given.get(opt.name) else { continue };
         match opt.fate {
-            Fate::Honoured(_) => {}
-            Fate::PassedOver(reason) => notes.push(format!("--{} is ignored: {reason}", opt.name)),
+            Fate::Honoured(_) | Fate::PassedOver(_) => {}
             Fate::Refused(harmless, instead) => {
                 if values.iter().any(|value| !harmless.contains(&value.as_str())) {
                     problems.add(format!("--{}", opt.name), instead);

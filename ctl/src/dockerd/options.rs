@@ -35,7 +35,7 @@ pub enum Takes {
 pub enum Fate {
     /// It does what it says.
     Honoured(&'static str),
-    /// It changes nothing, for this reason, and the log says so.
+    /// It changes nothing that runs, for this reason.
     PassedOver(&'static str),
     /// Who gives it relies on it. Refused with what to do instead, unless its value asks for what is so anyway.
     Refused(&'static [&'static str], &'static str),
@@ -55,8 +55,7 @@ pub const PROXY_OPTIONS: [(&str, &str); 3] =
 
 const NO_BRIDGE: &str =
     "only --bip and --mtu apply to the default bridge: use 'docker network create' for other settings";
-const RULES: &str =
-    "networks and published ports use separate nftables tables, which do not override other firewall rules";
+const RULES: &str = "networks and published ports always need their own nftables tables: omit it, and publish private ports on 127.0.0.1";
 const OVERLAY: &str = "images are always mounted with overlayfs";
 const PULLS: &str = "images are pulled layer by layer, with retries";
 const NO_CONTAINERD: &str = "containerd is not used";
@@ -69,26 +68,26 @@ pub const OPTIONS: &[Opt] = &[
     known_as(None, "allow-nondistributable-artifacts", opt("allow-nondistributable-artifacts", Many, PassedOver("images are pushed with all their layers"))),
     opt("api-cors-header", One, PassedOver("cross-origin requests to the API are not supported")),
     known_as(None, "authorization-plugins", opt("authorization-plugin", Many, Refused(&[], "authorization plugins are not supported, so every request would be allowed: restrict the socket to users trusted with root access"))),
-    opt("allow-direct-routing", Switch, PassedOver(NO_BRIDGE)),
+    opt("allow-direct-routing", Switch, Refused(&["false"], NO_BRIDGE)),
     opt("bip", One, Honoured("Gateway and prefix length of the default bridge network")),
-    opt("bip6", One, PassedOver(NO_BRIDGE)),
+    opt("bip6", One, Refused(&[""], NO_BRIDGE)),
     opt("bridge-accept-fwmark", One, PassedOver(NO_BRIDGE)),
     known_as(None, "cdi-spec-dirs", opt("cdi-spec-dir", Many, Honoured("Directory of CDI device specifications [default: /etc/cdi and /var/run/cdi]"))),
-    known_as(Some('b'), "bridge", opt("bridge", One, PassedOver(NO_BRIDGE))),
+    known_as(Some('b'), "bridge", opt("bridge", One, Refused(&[""], NO_BRIDGE))),
     opt("cgroup-parent", One, Honoured("Parent cgroup for containers that specify none")),
     opt("config-file", One, Honoured("Configuration file [default: /etc/docker/daemon.json, if it exists]")),
     opt("containerd", One, PassedOver(NO_CONTAINERD)),
     opt("containerd-namespace", One, PassedOver(NO_CONTAINERD)),
     known_as(None, "containerd-plugin-namespace", opt("containerd-plugins-namespace", One, PassedOver(NO_CONTAINERD))),
-    opt("cpu-rt-period", One, PassedOver(CPU)),
-    opt("cpu-rt-runtime", One, PassedOver(CPU)),
+    opt("cpu-rt-period", One, Refused(&["0"], CPU)),
+    opt("cpu-rt-runtime", One, Refused(&["0"], CPU)),
     opt("cri-containerd", Switch, PassedOver(NO_CONTAINERD)),
     opt("data-root", One, Honoured("Directory for persistent state, which is stored in its 'shoal' subdirectory [default: /var/lib/shoal]")),
     known_as(Some('D'), "debug", opt("debug", Switch, Honoured("Enable debug logging"))),
     known_as(None, "default-address-pools", opt("default-address-pool", Many, Honoured("IPv4 pool for the subnets of local networks, as base=CIDR,size=LENGTH"))),
     opt("default-cgroupns-mode", One, Honoured("Cgroup namespace for containers that specify none: host or private")),
-    opt("default-gateway", One, PassedOver(NO_BRIDGE)),
-    opt("default-gateway-v6", One, PassedOver(NO_BRIDGE)),
+    opt("default-gateway", One, Refused(&[""], NO_BRIDGE)),
+    opt("default-gateway-v6", One, Refused(&[""], NO_BRIDGE)),
     opt("default-ipc-mode", One, PassedOver("every private IPC namespace is shareable")),
     known_as(None, "default-network-opts", opt("default-network-opt", Many, PassedOver("set it per network, with --opt"))),
     opt("default-runtime", One, Refused(&["runc", "io.containerd.runc.v2", "shoal"], "the default is always the built-in runtime: register another with --add-runtime, and select it per service with --runtime")),
@@ -101,12 +100,12 @@ pub const OPTIONS: &[Opt] = &[
     opt("exec-root", One, Honoured("Directory for sockets and namespaces, which are stored in its 'shoal' subdirectory [default: /run/shoal]")),
     opt("experimental", Switch, PassedOver("there are no optional features")),
     known_as(None, "features", opt("feature", Many, PassedOver("there are no optional features"))),
-    opt("firewall-backend", One, PassedOver(RULES)),
-    opt("fixed-cidr", One, PassedOver(NO_BRIDGE)),
-    opt("fixed-cidr-v6", One, PassedOver(NO_BRIDGE)),
+    opt("firewall-backend", One, PassedOver("nftables is always used")),
+    opt("fixed-cidr", One, Refused(&[""], NO_BRIDGE)),
+    opt("fixed-cidr-v6", One, Refused(&[""], NO_BRIDGE)),
     known_as(Some('G'), "group", opt("group", One, Honoured("Group that can use the Unix sockets, which gives its members root access [default: docker, if it exists]"))),
     known_as(Some('H'), "hosts", opt("host", Many, Honoured("Address to listen on: unix:///PATH, tcp://ADDRESS:PORT or fd:// [default: unix:///var/run/docker.sock]"))),
-    opt("host-gateway-ip", One, PassedOver("host-gateway is the node that a container runs on")),
+    opt("host-gateway-ip", One, Refused(&[""], "host-gateway is the node that a container runs on")),
     opt("http-proxy", One, Honoured("Proxy for HTTP requests [default: $HTTP_PROXY]")),
     opt("https-proxy", One, Honoured("Proxy for HTTPS requests [default: $HTTPS_PROXY]")),
     opt("icc", Switch, Refused(&["true"], "containers in the default bridge always reach each other: omit it, and use a network with -o com.docker.network.bridge.enable_icc=false")),
@@ -116,10 +115,10 @@ pub const OPTIONS: &[Opt] = &[
     opt("ip", One, Refused(&["0.0.0.0", "::"], "ports would be published on all addresses: set the address per port, as in --publish 127.0.0.1:80:80")),
     opt("ip-forward", Switch, PassedOver("IP forwarding is enabled for containers only: the host forwards no other traffic that it did not forward before")),
     opt("ip-forward-no-drop", Switch, PassedOver("no policy is set for other forwarded traffic")),
-    opt("ip-masq", Switch, PassedOver("outbound container traffic is masqueraded to the node's address")),
-    opt("ip6tables", Switch, PassedOver(RULES)),
-    opt("iptables", Switch, PassedOver(RULES)),
-    opt("ipv6", Switch, PassedOver("set it per network, with --ipv6")),
+    opt("ip-masq", Switch, Refused(&["true"], "outbound container traffic is masqueraded to the node's address")),
+    opt("ip6tables", Switch, Refused(&["true"], RULES)),
+    opt("iptables", Switch, Refused(&["true"], RULES)),
+    opt("ipv6", Switch, Refused(&["false"], "set it per network, with --ipv6")),
     known_as(None, "labels", opt("label", Many, Honoured("Engine label, as KEY=VALUE; constraints match it as engine.labels.KEY"))),
     opt("live-restore", Switch, Honoured("Keep standalone containers running when the daemon stops; service tasks always keep running [default: true]")),
     opt("log-driver", One, Honoured("Default log driver for containers: json-file, local, syslog, journald, gelf, fluentd or none [default: json-file]")),

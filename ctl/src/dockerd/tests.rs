@@ -180,15 +180,11 @@ fn only_a_switch_that_is_turned_off_by_name_opens_ports() {
 }
 
 #[test]
-fn what_changes_nothing_is_noted_with_the_reason() {
+fn an_unsupported_option_is_rejected_only_if_it_changes_what_runs() {
     let debians = "-H fd:// --containerd=/run/containerd/containerd.sock --live-restore --exec-opt native.cgroupdriver=systemd";
     let notes = asked(debians, r#"{"log-format": "json", "storage-driver": "overlay2"}"#).unwrap().notes;
-    for says in
-        ["--containerd is ignored: containerd is not used", "--exec-opt", "--log-format", "--storage-driver"]
-    {
-        assert!(notes.iter().any(|note| note.contains(says)), "{says}: {notes:?}");
-    }
-    assert_eq!(notes.len(), 4);
+    assert_eq!(notes, [""; 0]);
+    assert!(asked("", r#"{"iptables": true}"#).is_ok() && asked("", r#"{"iptables": false}"#).is_err());
 }
 
 #[test]

@@ -20,9 +20,8 @@ use tests::{
 };
 
 /// What suites give besides the folders.
-const USUAL: [&str; 6] = [
+const USUAL: [&str; 5] = [
     "--userland-proxy=false",
-    "--iptables=false",
     "--storage-driver=overlay2",
     "--containerd-namespace=a",
     "--containerd=/run/containerd/containerd.sock",
@@ -47,7 +46,6 @@ fn two_daemons_on_one_machine_are_started_with_dockers_flags_and_files() -> Resu
     fs::write(&file, settings.to_string())?;
     let mut first = machine.start("a", &[&USUAL[..], &["--config-file", &file]].concat())?;
     let second = machine.start("b", &USUAL)?;
-    ensure!(first.log().contains("--iptables is ignored"), "{}", first.log());
 
     let pid_file = machine.path("a.pid");
     ensure!(fs::read_to_string(&pid_file)? == first.pid().to_string());
