@@ -8,6 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The name that stands for all devices of a kind.
 pub const ALL_DEVICES: &str = "all";
+/// The capabilities that select NVIDIA's driver in dockerd.
+const NVIDIA_CAPABILITIES: [&str; 8] =
+    ["gpu", "nvidia", "compute", "compat32", "graphics", "utility", "video", "display"];
+
+/// Returns the kind under which a node lists the other names of a device, such as its UUID.
+pub fn alias_kind(kind: &str, device: &str) -> String {
+    format!("{kind}:{device}")
+}
 
 /// Which devices of a kind each task has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +92,10 @@ pub fn device_kind(driver: &str, capabilities: &[String]) -> Result<String, Devi
     let is_gpu = capabilities.iter().any(|capability| capability == "gpu");
     match driver {
         kind if kind.contains('/') => Ok(kind.to_owned()),
-        "" | "nvidia" if is_gpu => Ok("nvidia.com/gpu".to_owned()),
+        "nvidia" => Ok("nvidia.com/gpu".to_owned()),
+        "" if capabilities.iter().any(|it| NVIDIA_CAPABILITIES.contains(&it.as_str())) => {
+            Ok("nvidia.com/gpu".to_owned())
+        }
         "amd" if is_gpu => Ok("amd.com/gpu".to_owned()),
         _ => Err(DeviceChoiceError::NoDriver(capabilities.join(","))),
     }
@@ -98,6 +109,27 @@ impl DeviceChoice {
             DeviceChoice::Named(names) => (None, Some(names)),
         };
         all.into_iter().chain(named.into_iter().flatten().map(String::as_str))
+    }
+
+    /// Returns it with the names by which a node offers its devices. `offered` looks up a kind of that node.
+    #[must_use]
+    pub fn resolve_aliases<'a>(
+        &self,
+        kind: &str,
+        offered: impl Fn(&str) -> Option<&'a GenericResource>,
+    ) -> Self {
+        let (Self::Named(names), Some(GenericResource::Named(devices))) = (self, offered(kind)) else {
+            return self.clone();
+        };
+        let has_alias = |device: &str, name: &String| matches!(offered(&alias_kind(kind, device)), Some(GenericResource::Named(aliases)) if aliases.contains(name));
+        let device = |name: &String| {
+            devices
+                .get(name)
+                .or_else(|| devices.iter().find(|it| has_alias(it, name)))
+                .unwrap_or(name)
+                .clone()
+        };
+        Self::Named(names.iter().map(device).collect())
     }
 
     /// What it stands for among the devices that a node has of the kind; `None` if they are not there.

@@ -118,8 +118,8 @@ pub use data_path::{
     TunnelPeer, TunnelReport, tunnel_address,
 };
 pub use device_choice::{
-    ALL_DEVICES, DeviceChoice, DeviceChoiceError, DeviceChoices, device_choice_texts, device_kind,
-    is_device_name, parse_device_choices,
+    ALL_DEVICES, DeviceChoice, DeviceChoiceError, DeviceChoices, alias_kind, device_choice_texts,
+    device_kind, is_device_name, parse_device_choices,
 };
 pub use disk::{DiskCondition, Reclaimed};
 pub use dns_config::DnsConfig;

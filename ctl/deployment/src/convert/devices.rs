@@ -74,7 +74,7 @@ fn resolve(request: &DeviceRequest, task: &mut TaskSpec, cx: &mut Converter) -> 
         Some(_) if !ids.is_empty() => {
             cx.reject(NAMED_DEVICE, at, "count conflicts with device_ids: remove one of them")
         }
-        Some(count) if count.value != ALL_DEVICES => reserve(&kind, count, task, cx),
+        Some(count) if ![ALL_DEVICES, "-1"].contains(&count.as_str()) => reserve(&kind, count, task, cx),
         None if !ids.is_empty() => return ids.iter().map(|id| id.with(cdi_name(id))).collect(),
         _ => return vec![at.with(cdi_name(ALL_DEVICES))],
     }

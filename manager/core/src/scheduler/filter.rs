@@ -328,6 +328,7 @@ fn generic<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
 
 fn devices<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     need.spec.task.rules.devices.iter().find_map(|(kind, choice)| {
+        let choice = choice.resolve_aliases(kind, |kind| room.offered(kind));
         let Some(named) = room.offered(kind).and_then(|offered| choice.among(offered)) else {
             return Some(Unfit::Devices(kind, false));
         };

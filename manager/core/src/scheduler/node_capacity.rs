@@ -148,7 +148,12 @@ impl<'a> NodeCapacity<'a> {
     /// The devices that a task asks for by name, as far as the node has them.
     fn named(&self, spec: &ServiceSpec) -> impl Iterator<Item = (String, GenericResource)> {
         let choices = spec.task.rules.devices.iter();
-        choices.filter_map(move |(kind, choice)| Some((kind.clone(), choice.among(self.offered(kind)?)?)))
+        choices.filter_map(move |(kind, choice)| {
+            Some((
+                kind.clone(),
+                choice.resolve_aliases(kind, |kind| self.offered(kind)).among(self.offered(kind)?)?,
+            ))
+        })
     }
 
     /// Counts a task as gone that is on the node; `turn` is the service whose turn it is.

@@ -51,6 +51,8 @@ pub struct Confinement {
 
 /// The size of `/dev/shm` if none is given, in bytes.
 pub const SHM_BYTES: u64 = 64 << 20;
+/// Needs no permission: every user of a host can open it, and it reaches only the container's own network namespace.
+const TUN_DEVICE: &str = "/dev/net/tun";
 
 impl Confinement {
     /// What the cluster must allow for it, each with the option that asks for that.
@@ -58,7 +60,7 @@ impl Confinement {
         let security = &self.security;
         [
             (Permission::Privileged, "--privileged", self.privileged),
-            (Permission::Devices, "--device", !self.devices.is_empty()),
+            (Permission::Devices, "--device", self.devices.iter().any(|it| it.host != TUN_DEVICE)),
             (Permission::Devices, "--device-cgroup-rule", !self.device_rules.is_empty()),
             (Permission::HostNamespaces, "--pid host", self.host_pid),
             (Permission::HostNamespaces, "--ipc host", self.ipc == IpcNamespace::Host),

@@ -4,6 +4,7 @@
 //! is free. So a node remembers what its tasks were given, and does not offer that by another name before they have ended.
 
 use super::Devices;
+use proto::model::{ALL_DEVICES, alias_kind, check_generic_name};
 use proto::model::{GenericResource, GenericResources};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -51,8 +52,29 @@ impl Devices {
             let renamed = GenericResource::Named([name].into());
             offered.entry(kind).and_modify(|free| free.remove(&renamed));
         }
+        offered.extend(self.aliases(&offered));
         offered.retain(|_, of| of.amount() > 0);
         offered
+    }
+
+    /// Returns the other names of each offered device.
+    fn aliases(&self, offered: &GenericResources) -> GenericResources {
+        let mut aliases = GenericResources::new();
+        for (kind, devices) in &self.known {
+            let Some(GenericResource::Named(names)) = offered.get(kind) else { continue };
+            let edits = |name: &str| self.find(kind, name).map(|it| it.edits());
+            for name in names {
+                let is_alias = |other: &&String| {
+                    *other != ALL_DEVICES && !names.contains(*other) && edits(other) == edits(name)
+                };
+                aliases.insert(
+                    alias_kind(kind, name),
+                    GenericResource::Named(devices.keys().filter(is_alias).cloned().collect()),
+                );
+            }
+        }
+        aliases.retain(|kind, _| check_generic_name(kind).is_ok());
+        aliases
     }
 
     /// The devices that tasks have by other names than the node's files give them now.

@@ -279,6 +279,14 @@ containerEdits:
     }
 
     #[test]
+    fn a_device_is_found_by_its_uuid() {
+        let (offered, kind) = (devices(&[GPUS]).offered_beside(&[]), "nvidia.com/gpu");
+        let choice = DeviceChoice::Named(["GPU-4cf8db2d".to_owned()].into())
+            .resolve_aliases(kind, |kind| offered.get(kind));
+        assert_eq!(choice.among(&offered[kind]), gpus(&["0"]).remove(kind));
+    }
+
+    #[test]
     fn a_device_that_two_files_of_a_folder_describe_is_not_offered() {
         let mut devices = devices(&[GPUS]);
         devices.add(0, "/0/again", "cdiVersion: 0.6.0\nkind: nvidia.com/gpu\ndevices: [{name: '0'}]\n");

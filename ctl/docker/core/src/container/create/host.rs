@@ -130,7 +130,9 @@ fn device_names(request: &DeviceRequest) -> Result<Vec<String>, String> {
     match (request.count, &request.device_ids[..]) {
         (0, []) | (-1, _) => Ok(vec![format!("{kind}={ALL_DEVICES}")]),
         (0, names) => Ok(names.iter().map(|name| format!("{kind}={name}")).collect()),
-        _ => Err(format!("a device count is not supported: use --device {kind}=0, or --device {kind}=all")),
+        // dockerd takes the first ones.
+        (count @ 1..=64, []) => Ok((0..count).map(|index| format!("{kind}={index}")).collect()),
+        _ => Err("invalid device count: use 1 to 64 or -1, or only device IDs".to_owned()),
     }
 }
 

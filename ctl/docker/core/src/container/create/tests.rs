@@ -91,8 +91,12 @@ fn device_requests_become_cdi_names() {
     ] {
         assert_eq!(devices(request).unwrap(), expected);
     }
-    let error = devices(json!({ "Count": 2, "Capabilities": gpu })).unwrap_err();
-    assert!(error.contains("HostConfig.DeviceRequests: a device count is not supported"), "{error}");
+    assert_eq!(
+        devices(json!({ "Count": 2, "Capabilities": gpu })).unwrap(),
+        "nvidia.com/gpu=0 nvidia.com/gpu=1"
+    );
+    let error = devices(json!({ "Count": -2, "Capabilities": gpu })).unwrap_err();
+    assert!(error.contains("HostConfig.DeviceRequests: invalid device count"), "{error}");
 }
 
 #[test]
