@@ -114,3 +114,6 @@ pub struct Stack {
 
 /// The label of a service whose containers are also found by this name: the `container_name` of its Compose file.
 pub const CONTAINER_NAME_LABEL: &str = "shoal.container-name";
+
+/// The label of a service whose task keeps its writable layer if it restarts on its node with the same spec.
+pub const KEEP_FILES_LABEL: &str = "shoal.keep-files";

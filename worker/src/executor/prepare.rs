@@ -336,6 +336,10 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         let labels = has.config.labels_of(container);
         let log = log::plan(self.node, self.task, &spec, labels.clone(), has.image_id).await?;
         let stop_signal = has.config.stop_signal_of(container)?;
+        let persistence = match standalone {
+            Some(standalone) => standalone.persistence,
+            None => self.persistence().await?,
+        };
         let start = ContainerStart {
             task: id,
             spec,
@@ -354,11 +358,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             users,
             is_build: false,
             is_edge,
-            persistence: match standalone {
-                Some(standalone) => standalone.persistence,
-                None if self.is_restart() => Persistence::LogsOnly,
-                None => Persistence::SingleRun,
-            },
+            persistence,
         };
         let stdin = match container.stdin_open {
             true if self.task.spec.is_one_off() => Stdin::Once,
@@ -366,6 +366,25 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             false => Stdin::None,
         };
         Ok(Prepared { start, ports, has_probes, project_mounts, replicated, stdin })
+    }
+
+    /// Decides what becomes of the writable layer of a service's task.
+    async fn persistence(&self) -> Result<Persistence, PrepareError> {
+        let keeps_files = |task: &Task| task.spec.labels.contains_key(proto::model::stack::KEEP_FILES_LABEL);
+        if !keeps_files(self.task) {
+            return Ok(if self.is_restart() { Persistence::LogsOnly } else { Persistence::SingleRun });
+        }
+        let ledger = self.node.ledger.clone();
+        let place = |task: &Task| (task.service, task.slot, task.task_version);
+        let earlier = blocking(move || ledger.tasks()).await?.into_iter().filter(|it| {
+            it.id != self.task.id
+                && place(it) == place(self.task)
+                && keeps_files(it)
+                && self.node.runtime.dir(it.id).path().exists()
+        });
+        Ok(earlier
+            .max_by_key(|it| it.created_at)
+            .map_or(Persistence::Durable, |it| Persistence::Inherited(it.id)))
     }
 
     /// Whom the container's users are on the node, if they are others there.

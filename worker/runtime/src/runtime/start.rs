@@ -79,6 +79,8 @@ pub enum Persistence {
     Volatile,
     /// It can be started again, also after a power failure.
     Durable,
+    /// Like `Durable`, and it takes the writable layer of this task, if that has stopped and had the same image.
+    Inherited(TaskId),
 }
 
 impl Runtime {
@@ -133,9 +135,10 @@ impl Runtime {
         let dir = self.dir(start.task);
         let pid = match start.persistence {
             Persistence::SingleRun => self.start_once(start, &dir, streams)?,
-            Persistence::LogsOnly | Persistence::Volatile | Persistence::Durable => {
-                self.start_in_place(start, &dir, streams)?
-            }
+            Persistence::LogsOnly
+            | Persistence::Volatile
+            | Persistence::Durable
+            | Persistence::Inherited(_) => self.start_in_place(start, &dir, streams)?,
         };
         debug!(task = %start.task, pid, "container started");
         Ok(Running::new(dir, pid, Recovery { cgroups: self.cgroups.clone(), cgroup }))
@@ -162,6 +165,19 @@ impl Runtime {
         started
     }
 
+    /// Moves the writable layer of an earlier task into a new container.
+    fn inherit_layer(&self, start: &ContainerStart, dir: &ContainerDir, earlier: TaskId) -> io::Result<()> {
+        let from = self.dir(earlier);
+        let fits = RootLayout::read(&from)
+            .is_ok_and(|it| it.lower_dirs == start.lower_dirs && it.users == start.users);
+        if !fits || !(from.is_stopped() || from.predates_boot()) {
+            return Ok(());
+        }
+        let _lock = from.lock()?;
+        std::fs::rename(from.upper(), dir.upper())?;
+        from.create_missing()
+    }
+
     /// Starts a container in the directory that its provisioning or an earlier run has left.
     fn start_in_place(
         &self,
@@ -177,6 +193,9 @@ impl Runtime {
             dir.clear_writable_layer().map_err(failed)?;
         }
         let previous = RootLayout::read(dir).ok();
+        if let (Persistence::Inherited(earlier), None) = (start.persistence, &previous) {
+            self.inherit_layer(start, dir, earlier).map_err(failed)?;
+        }
         if previous.as_ref().is_some_and(|previous| previous.users != start.users) {
             return Err(StartError::UsersChanged);
         }
@@ -241,7 +260,7 @@ impl Runtime {
             is_filtered: filter.is_some(),
             is_build: start.is_build,
             is_edge: start.is_edge,
-            is_durable: start.persistence == Persistence::Durable,
+            is_durable: matches!(start.persistence, Persistence::Durable | Persistence::Inherited(_)),
             is_complete_diff,
         };
         let _starting = self.starting.read().unwrap_or_else(PoisonError::into_inner);
