@@ -239,6 +239,9 @@ pub enum CliError {
     /// The named command is not part of the client-only build.
     #[error("cannot run '{0}': this is a client-only build; run it on Linux with the full shoal binary")]
     NodeOnly(&'static str),
+    /// The services run, but these of their new ports and URLs do not work.
+    #[error("the services run, and nothing is rolled back, but {}", .0.join("; "))]
+    NotLive(Vec<String>),
     /// A question was answered with no.
     #[error("nothing was changed: answer y, or use --force to skip the prompt")]
     Declined,

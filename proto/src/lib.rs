@@ -21,6 +21,7 @@ pub mod feature_level;
 pub mod file_list;
 pub mod framing;
 pub mod h2_coalesce;
+pub mod hidden_values;
 pub mod host_interfaces;
 pub mod htpasswd;
 pub mod http_path;

@@ -76,7 +76,7 @@ def trial(cluster):
 
     yield deploy
     if exists():
-        cluster.shoal("stack", "rm", "trial")
+        cluster.shoal("stack", "rm", "--volumes", "--force", "trial")
         wait_until("the stack is removed", lambda: not exists())
 
 

@@ -74,7 +74,7 @@ def test_a_stack_is_deployed_from_git_and_its_variables_are_changed(cluster, tri
     assert SECRET not in tab.page.content()
 
     tab.follow("Edit")
-    expect(tab.preview(None, None, "COLOR=plum")).to_contain_text('COLOR: "teal" -> "plum"')
+    expect(tab.preview(None, None, "COLOR=plum")).to_contain_text('COLOR: "***"')
     tab.save("variables")
     assert not violations(tab)
     tab.button("Deploy").click()
@@ -143,7 +143,7 @@ def test_a_pasted_stack_reopens_with_its_file_until_a_client_deploys_it(cluster,
     expect(tab.preview(None, edited)).to_contain_text("has changed since")
     tab.open("deploy?name=trial")
     tab.main.get_by_label("Remove COLOR").check()
-    expect(tab.preview(None, edited)).to_contain_text("variable COLOR is not set")
+    expect(tab.preview(None, edited)).to_contain_text("this deployment lacks: COLOR")
     tab.main.get_by_label("Remove COLOR").uncheck()
     tab.main.get_by_label("Remove UNUSED").check()
     expect(tab.preview(None, None)).to_contain_text(re.compile(r"- variable UNUSED.*SIZE", re.DOTALL))

@@ -57,7 +57,7 @@ def test_a_pasted_file_reads_nothing_of_the_server(cluster, trial, request, mode
 
     service = trial_service(environment=["COPY=${SERVER_VARIABLE}"])
     plan = tab.preview("trial", json.dumps({"services": {"app": service}}))
-    expect(plan).to_contain_text("SERVER_VARIABLE is not set")
+    expect(plan).to_contain_text("become empty: SERVER_VARIABLE")
     service = trial_service(environment=["SERVER_VARIABLE", "COPY=${SERVER_VARIABLE:-}"])
     tab.preview("trial", json.dumps({"services": {"app": service}}))
     tab.button("Deploy").click()

@@ -52,7 +52,7 @@ def test_a_stack_is_rolled_back_to_an_earlier_release(cluster, trial, local):
     tab = local("shopkeeper")
     tab.open("stacks/trial")
     expect(tab.page.locator("#release-2")).to_contain_text("<b>plum</b>")
-    expect(tab.page.locator("#release-2 .diff")).to_contain_text('COLOR: "teal" -> "plum"')
+    expect(tab.page.locator("#release-2 .diff")).to_contain_text('COLOR: "***"')
     tab.act("Roll back", "shoal stack rollback --to 1 trial", within=tab.page.locator("#release-1"))
     for text in ("Restores release 1", "by shopkeeper", "Succeeded"):
         expect(tab.page.locator("#release-3")).to_contain_text(text)
@@ -110,7 +110,7 @@ def test_a_pasted_stack_is_previewed_deployed_and_removed(cluster, trial, local,
     tab.follow("Edit")
     expect(tab.preview(None, None)).to_contain_text("Nothing would change")
     plan = tab.preview(None, None, "COLOR=plum")
-    expect(plan).to_contain_text(re.compile("teal.*plum", re.DOTALL))
+    expect(plan).to_contain_text('COLOR: "***"')
     tab.main.get_by_role("textbox", name="Variables").fill("COLOR=unreviewed")
     expect(tab.button("Deploy")).to_have_count(0)
 

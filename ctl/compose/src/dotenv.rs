@@ -28,26 +28,17 @@ pub fn parse(
         if !report.has_room(1, &place) {
             break;
         }
-        let source = scanner.rest;
         let statement = scanner.statement();
         let follows_quote = std::mem::replace(&mut previous_end, scanner.line) == line;
         let Some((name, value)) = report.take(&place, &root, statement) else { continue };
-        let consumed = &source[..source.len() - scanner.rest.len()];
-        if matches!(&value, Written::Template(value) if value.starts_with("# ")) && !consumed.contains('"') {
-            let message =
-                format!("the value of {name} starts with `#`, which is no comment here: quote the value");
-            report.warn(&place, &root, message);
-        }
+
         let lookup = |name: &str| outer(name).or_else(|| known.get(name).cloned()).or_else(|| earlier(name));
         let value = match value {
             Written::None => {
                 if follows_quote {
-                    report.warn(
-                        &place,
-                        &root,
-                        "ignored: text after the closing quote; quote the whole value",
-                    );
+                    report.error(&place, &root, "text follows the closing quote: quote the whole value");
                 }
+                report.used_variable(name, outer(name).is_some_and(|it| !it.is_empty()));
                 outer(name).filter(|value| report.has_room(value.len() / 64, &place))
             }
             Written::Literal(value) => report.has_room(value.len() / 64, &place).then_some(value),
@@ -68,7 +59,7 @@ pub fn parse(
 
 /// Parses the variables that a user stores for a stack. Unlike in [`parse`], nothing is omitted or becomes empty.
 pub fn parse_stored(file: &str, text: &str, outer: Lookup) -> Result<Vec<(String, String)>, Vec<Finding>> {
-    let report = Report::unattended();
+    let report = Report::default();
     let variables = parse(file, text, outer, &|_| None, &report);
     let mut scanner = Scanner { rest: text, line: 1 };
     while let Some(line) = scanner.next_statement() {
@@ -77,7 +68,7 @@ pub fn parse_stored(file: &str, text: &str, outer: Lookup) -> Result<Vec<(String
             report.error(&place, &KeyPath::root(), "there is no value: expected NAME=VALUE");
         }
     }
-    let findings = [report.errors(), report.warnings()].concat();
+    let findings = [report.errors(), report.unset_variables()].concat();
     if findings.is_empty() { Ok(variables) } else { Err(findings) }
 }
 
@@ -131,6 +122,10 @@ enum DotenvError {
     Name,
     #[error("the {0} quote of {1} is never closed")]
     OpenQuote(char, String),
+    #[error(
+        "the comment after {0}= would become its value: set a value, or move the comment to its own line"
+    )]
+    Comment(String),
 }
 
 struct Scanner<'a> {
@@ -184,6 +179,9 @@ impl<'a> Scanner<'a> {
         let Some(quote) = value.chars().next().filter(|c| matches!(c, '"' | '\'')) else {
             self.advance(value);
             let line = self.line();
+            if line.starts_with("# ") || line.starts_with('#') && rest.starts_with(is_blank) {
+                return Err(DotenvError::Comment(name.to_owned()));
+            }
             let comment = line.find(" #").unwrap_or(line.len());
             return Ok((name, Written::Template(line[..comment].trim().to_owned())));
         };
@@ -280,7 +278,7 @@ mod tests {
             ("HOME\r\nNONE\nE=\nF: x\r\nG='a\nb'", "HOME=/root|E=|F=x|G=a\nb"),
             ("\u{feff}A=é", "A=é"),
             ("3D=1\nhosts[1].name=x\nGRÖSSE=2", "3D=1|hosts[1].name=x|GRÖSSE=2"),
-            ("A=#general\nB= #f80 # c\nC=5$\t#x", "A=#general|B=#f80|C=5$\t#x"),
+            ("A=#general\nB=#f80 # c\nC=5$\t#x", "A=#general|B=#f80|C=5$\t#x"),
             (r#"A='o\'clock' B="\"\v\0101\q\08\\n""#, "A=o'clock|B=\"\x0bA\\q\\08\\n"),
             ("A='C:\\dir\\'\nB='x'\nC='\\'", "A=C:\\dir\\|B=x|C=\\"),
         ] {
@@ -300,11 +298,11 @@ mod tests {
     }
 
     #[test]
-    fn dropped_text_causes_a_warning() {
+    fn dropped_text_and_a_comment_as_the_value_are_errors() {
         let report = Report::default();
         parse(".env", "A=\"x\"y\nB\nC=pa$word\nD= # unset\n", &|_| None, &|_| None, &report);
-        let lines: Vec<_> = report.warnings().iter().map(|warning| warning.place.line).collect();
-        assert_eq!(lines, [1, 3, 4]);
+        let lines: Vec<_> = report.errors().iter().map(|error| error.place.line).collect();
+        assert_eq!((lines, report.variables().unset), (vec![1, 4], ["word".to_owned()].into()));
     }
 
     proptest! {

@@ -234,18 +234,31 @@ impl<'a> Fields<'a> {
         map.iter().map(entry).collect()
     }
 
-    /// Warns of keys that are known and not honoured.
+    /// Warns of keys that are ignored, because applications work without them.
     pub fn not_honoured(&self, keys: &[(&'static str, &str)]) {
         for (key, why) in keys {
             #[cfg(test)]
             reference::record(&self.path, key, Support::No((*why).to_owned()));
-            self.known.borrow_mut().insert(key);
-            if let Some((key, node)) = self.map.entry(key)
-                && !means_nothing(node)
-            {
-                self.report.warn(&key.place, &self.at(&key.text), format!("ignored: {why}"));
+            if let Some(place) = self.place_if_set(key) {
+                self.report.warn(place, &self.at(key), format!("ignored: {why}"));
             }
         }
+    }
+
+    /// Rejects keys whose effect is not supported.
+    pub fn rejected(&self, keys: &[(&'static str, &str)]) {
+        for (key, why) in keys {
+            #[cfg(test)]
+            reference::record(&self.path, key, Support::Rejected((*why).to_owned()));
+            if let Some(place) = self.place_if_set(key) {
+                self.report.error(place, &self.at(key), format!("remove this key: {why}"));
+            }
+        }
+    }
+
+    fn place_if_set(&self, key: &'static str) -> Option<&'a SourceLocation> {
+        self.known.borrow_mut().insert(key);
+        self.map.entry(key).filter(|(_, node)| !means_nothing(node)).map(|(key, _)| &key.place)
     }
 
     /// Accepts keys that need no doing.
@@ -259,12 +272,15 @@ impl<'a> Fields<'a> {
     pub fn finish(self) {
         let known = self.known.borrow();
         for (key, node) in self.map.iter() {
-            // A map or a list of this name is the user's own extension, such as a YAML anchor.
-            if key.text == "x-replication" && !known.contains("x-replication") && node.scalar_text().is_some()
-            {
-                self.report.error(&key.place, &self.at(&key.text), MISPLACED_REPLICATION);
+            if known.contains(key.text.as_str()) {
+                continue;
             }
-            if known.contains(key.text.as_str()) || key.text.starts_with("x-") {
+            if key.text.starts_with("x-") {
+                if let Some(message) =
+                    crate::extensions::mistake(&key.text, node, self.path.as_str().is_empty())
+                {
+                    self.report.error(&key.place, &self.at(&key.text), message);
+                }
                 continue;
             }
             let near = known.iter().map(|known| (strsim::levenshtein(known, &key.text), known)).min();

@@ -57,6 +57,9 @@ pub fn expand(
         report.unfilled(place, path, error);
         return None;
     }
+    for (name, is_set) in expander.looked_up {
+        report.used_variable(name, is_set);
+    }
     for name in expander.unset {
         report.unset_variable(place, path, name);
     }
@@ -73,6 +76,8 @@ struct Expander<'a> {
     output: String,
     /// Variables that are unset and have no default.
     unset: BTreeSet<&'a str>,
+    /// Whether each variable that was looked up has a value.
+    looked_up: BTreeMap<&'a str, bool>,
     /// Variables whose values are in the output.
     used: BTreeMap<&'a str, String>,
     /// Bytes of variable values that were looked up.
@@ -87,6 +92,7 @@ impl<'a> Expander<'a> {
             lookup,
             output: String::new(),
             unset: BTreeSet::new(),
+            looked_up: BTreeMap::new(),
             used: BTreeMap::new(),
             cost: 0,
             budget,
@@ -188,8 +194,9 @@ impl<'a> Expander<'a> {
         Ok(())
     }
 
-    fn value(&mut self, name: &str) -> Result<Option<String>, InterpolationError> {
+    fn value(&mut self, name: &'a str) -> Result<Option<String>, InterpolationError> {
         let value = (self.lookup)(name);
+        self.looked_up.insert(name, value.as_ref().is_some_and(|it| !it.is_empty()));
         self.charge(value.as_ref().map_or(0, String::len))?;
         Ok(value)
     }

@@ -10,6 +10,7 @@
 mod canonical;
 pub mod csv;
 mod dotenv;
+mod extensions;
 mod fields;
 mod files;
 mod interpolate;
@@ -60,7 +61,8 @@ pub fn read(source: &Source, profiles: &[String], report: &Report) -> Option<Loa
     let (mut tree, values, variables) = load(source, report)?;
     let mut project = Project::read(&tree, report);
     let variable = |name: &str| (source.variable)(name).or_else(|| variables.get(name).cloned());
-    if let Some(value) = variable(PROJECT_NAME).filter(|name| !name.is_empty()) {
+    let is_other = |name: &String| !name.is_empty() && project.name.as_deref() != Some(name);
+    if let Some(value) = variable(PROJECT_NAME).filter(is_other) {
         project.name = Some(At { value, place: SourceLocation::outside("STACK"), path: KeyPath::root() });
     }
     let named = variable(PROFILES).unwrap_or_default();

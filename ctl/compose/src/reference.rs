@@ -12,10 +12,10 @@ const HEAD: &str = "# Compose keys
 <!-- Generated from the parser by `SHOAL_WRITE=1 cargo test -p compose reference`. Do not edit. -->
 
 This page lists every key that `shoal stack deploy` recognizes, in its long syntax. The keys mean what the Compose
-specification defines, and its short forms work too. Shoal's own keys start with `x-`, except `deploy.autoscale`. Any other
-`x-` key is ignored, and any other unknown key is an error. See [Stacks](../guides/stacks.md) for how files are merged and
-deployed. Unlike in Compose, a service without `restart` is restarted after every exit, unless it
-[runs once](../guides/stacks.md#run-a-service-once).
+specification defines, and its short forms work too. Shoal's own keys start with `x-`, except `deploy.autoscale`. One that is
+misplaced or misspelled is an error, as is any unknown key without `x-`. Other `x-` keys are ignored. See
+[Stacks](../guides/stacks.md) for how files are merged and deployed. Unlike in Compose, a service without `restart` is restarted
+after a failure, and after any exit unless it [runs once](../guides/stacks.md#run-a-service-once).
 ";
 
 /// A file with every section that has keys of its own. The test fails if the parser knows another one.
@@ -72,6 +72,8 @@ pub enum Support {
     NoEffect,
     /// Ignored with this warning.
     No(String),
+    /// An error with this reason.
+    Rejected(String),
 }
 
 type Keys = BTreeMap<&'static str, Support>;
@@ -100,13 +102,19 @@ fn section(keys: &Keys) -> String {
             text += &format!("\n{title}: {}.\n", names.join(", "));
         }
     }
-    let row = |(key, support): (&&str, &Support)| match support {
-        Support::No(reason) => Some(format!("| `{key}` | {} |\n", markdown_text(reason))),
-        Support::Yes | Support::NoEffect => None,
-    };
-    let rows: String = keys.iter().filter_map(row).collect();
-    if !rows.is_empty() {
-        text += &format!("\n| Ignored with a warning | Reason or alternative |\n| --- | --- |\n{rows}");
+    let (mut ignored, mut rejected) = (String::new(), String::new());
+    for (key, support) in keys {
+        let (rows, reason) = match support {
+            Support::No(reason) => (&mut ignored, reason),
+            Support::Rejected(reason) => (&mut rejected, reason),
+            Support::Yes | Support::NoEffect => continue,
+        };
+        *rows += &format!("| `{key}` | {} |\n", markdown_text(reason));
+    }
+    for (title, rows) in [("Ignored with a warning", ignored), ("Rejected", rejected)] {
+        if !rows.is_empty() {
+            text += &format!("\n| {title} | Reason or alternative |\n| --- | --- |\n{rows}");
+        }
     }
     text
 }
@@ -119,6 +127,12 @@ fn the_reference_page_is_current() {
     for (path, key) in RESOLVED_ON_LOAD {
         sections.get_mut(path).unwrap().insert(key, Support::Yes);
     }
+    let own: BTreeSet<_> = sections
+        .values()
+        .flat_map(Keys::keys)
+        .filter(|key| key.starts_with("x-") && **key != "x-options")
+        .collect();
+    assert_eq!(own, crate::extensions::KEYS.iter().map(|(key, _)| key).collect());
     let missing: Vec<String> =
         SECTIONS.take().into_iter().filter(|path| !sections.contains_key(path)).collect();
     assert!(missing.is_empty(), "add these to EVERY_SECTION: {missing:?}");

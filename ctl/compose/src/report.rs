@@ -4,6 +4,7 @@ use crate::{
     place::{At, KeyPath, SourceLocation},
     redact::{KnownValues, Substitution},
 };
+use proto::model::variables::VariableUse;
 use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
@@ -42,8 +43,10 @@ pub struct Report {
     warnings: RefCell<BTreeSet<Finding>>,
     /// Where texts stand whose variables could not be filled in.
     unfilled: RefCell<BTreeSet<SourceLocation>>,
-    /// Unset variables that were already reported.
-    unset: RefCell<BTreeSet<String>>,
+    /// The variables that the files refer to.
+    variables: RefCell<VariableUse>,
+    /// The first use of each variable that becomes empty.
+    unset: RefCell<Vec<Finding>>,
     /// The variable values to redact from diagnostics at each location.
     substitutions: RefCell<BTreeMap<SourceLocation, Substitution>>,
     /// The variable values to redact from quotes at any location.
@@ -63,8 +66,7 @@ impl fmt::Debug for Report {
 }
 
 impl Report {
-    /// Returns a report for files that the cluster deploys. An unset variable without a default is then an error, because no user
-    /// reads a warning before a password becomes empty. So is a path that depends on a client's directories.
+    /// Returns a report for files that the cluster deploys, in which a path that depends on a client's directories is an error.
     pub fn unattended() -> Self {
         Self { is_unattended: true, ..Self::default() }
     }
@@ -87,22 +89,37 @@ impl Report {
         self.unfilled.borrow_mut().insert(place.clone());
     }
 
-    /// Reports an unset variable, once for each name.
+    /// Records a variable that is not set and has no default.
     pub(crate) fn unset_variable(&self, place: &SourceLocation, path: &KeyPath, name: &str) {
-        let is_first = self.unset.borrow_mut().insert(name.to_owned());
-        if self.is_unattended {
-            if is_first {
-                let message = format!(
-                    "variable {name} is not set: add it to the stack's variables, or use ${{{name}:-}}"
-                );
-                self.error(place, path, message);
-            }
-        } else if is_first {
-            let message = format!(
-                "variable {name} is not set and defaults to an empty string: set it, or use ${{{name}:-}}"
-            );
-            self.warn(place, path, message);
+        if self.variables.borrow_mut().unset.insert(name.to_owned()) {
+            let message = format!("variable {name} is not set: set it, or use ${{{name}:-}}");
+            self.unset.borrow_mut().push(self.finding(place, path, message));
         }
+    }
+
+    /// Records another use of a variable.
+    pub(crate) fn used_variable(&self, name: &str, is_set: bool) {
+        let mut variables = self.variables.borrow_mut();
+        let names = if is_set { &mut variables.set } else { &mut variables.defaulted };
+        if !names.contains(name) {
+            names.insert(name.to_owned());
+        }
+    }
+
+    /// Returns the variables that the files refer to. One that only some places lack counts as missing.
+    pub fn variables(&self) -> VariableUse {
+        let VariableUse { set, defaulted, unset } = &*self.variables.borrow();
+        VariableUse { set: &(set - defaulted) - unset, defaulted: defaulted - unset, unset: unset.clone() }
+    }
+
+    /// Returns the first use of each variable that is not set and has no default.
+    pub fn unset_variables(&self) -> Vec<Finding> {
+        self.unset.borrow().clone()
+    }
+
+    /// Returns whether the text at a location contains the value of a variable.
+    pub fn is_substituted(&self, place: &SourceLocation) -> bool {
+        self.substitutions.borrow().contains_key(place)
     }
 
     /// Records the variables substituted at a location, so that later diagnostics omit their values.

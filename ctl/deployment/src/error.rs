@@ -74,6 +74,9 @@ pub fn explain(status: &Status) -> String {
         {
             format!("{message} (the cluster needs quorum: more than half of its managers must be online)")
         }
+        _ if status.reason() == ErrorReason::ConfirmationRequired => {
+            format!("{message}; to confirm that, pass --yes to `shoal stack deploy`, `sync` or `env`")
+        }
         Code::Unimplemented => {
             format!("the daemon does not support this RPC and may be older than this client: {message}")
         }

@@ -47,6 +47,8 @@ pub struct TextDeployment {
     pub resolves_tags: bool,
     /// Whether to return the diff, and change nothing.
     pub dry_run: bool,
+    /// Whether missing variables, and ports that close, are confirmed.
+    pub is_confirmed: bool,
 }
 
 /// Deploys a file as the user of `channel`, which leads to a manager. An error is a message for that user.
@@ -76,7 +78,8 @@ pub async fn deploy_text(channel: Channel, stack: TextDeployment) -> Result<Edit
 
 async fn deploy(client: &Client, stack: &TextDeployment) -> Result<EditStackResponse, DeployError> {
     let (project, frontend) = (pasted::load(stack)?, Pasted::default());
-    let request = project.request(&frontend, stack.prune, stack.dry_run)?;
+    let mut request = project.request(&frontend, stack.prune, stack.dry_run)?;
+    request.is_confirmed |= stack.is_confirmed;
     let options =
         Options::new(if stack.resolves_tags { ResolveImage::Always } else { ResolveImage::Changed });
     let deployment = Deployment::prepare(&frontend, client, &project, request, &options).await?;

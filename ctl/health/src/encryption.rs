@@ -44,8 +44,13 @@ pub fn tunnel(status: &EncryptionStatus) -> String {
 
 /// Checks that no node delays a switch or a key rotation, and that the tunnels carry traffic.
 pub(crate) fn check(observed: &Observed) -> Option<Check> {
-    let status = observed.encryption.as_ref()?;
     let object = Object::cluster("WireGuard", "nodes");
+    if observed.needs_encryption_choice && observed.nodes.len() > 1 {
+        let reason = "is off, so traffic between nodes is in clear; --encrypt=false keeps it so".to_owned();
+        let problem = object.problem(Harm::Risk, reason, "shoal swarm update --encrypt");
+        return Some(Check::new("off".to_owned(), vec![problem]));
+    }
+    let status = observed.encryption.as_ref()?;
     let problems = obstacles(status).map(|line| object.problem(Harm::Risk, line.to_owned(), "shoal info"));
     let tunnels = if observed.is_encrypted() { data_path::problems(observed) } else { Vec::new() };
     Some(Check::new(summary(status), problems.chain(tunnels).collect()))

@@ -123,6 +123,7 @@ async fn objects(channel: &Channel) -> Result<Observed, Status> {
         replicated,
         sources,
         firing: firing.flat_map(|it| it.effects.iter().chain([it])).map(|it| it.subject.clone()).collect(),
+        needs_encryption_choice: cluster.get_ref().needs_encryption_choice,
         encryption: cluster.into_inner().encryption,
         signals,
         channels: alerts.channels,

@@ -33,6 +33,8 @@ pub struct Observed {
     pub data_path_port: u32,
     /// The state of data path encryption; `None` while it is off.
     pub encryption: Option<EncryptionStatus>,
+    /// Whether traffic is in clear, and no user has chosen that.
+    pub needs_encryption_choice: bool,
     /// What the nodes have measured.
     pub signals: HealthSignals,
     /// The alert channels.

@@ -141,6 +141,15 @@ pub struct DeployArgs {
     /// Preview the changes, the tasks that would be replaced and their placement, without applying anything
     #[arg(long)]
     pub dry_run: bool,
+    /// Confirm variables that are missing for the first time, and open ports that become private
+    #[arg(short, long)]
+    pub yes: bool,
+    /// Give known databases the current images of their tags; by default they keep theirs
+    #[arg(long)]
+    pub update_databases: bool,
+    /// Show the values of variables in the changes
+    #[arg(long, requires = "dry_run")]
+    pub show_values: bool,
     /// When to resolve image tags to digests in the registry: always, changed or never
     #[arg(long, value_name = "WHEN", default_value = "always")]
     pub resolve_image: String,
@@ -237,6 +246,12 @@ pub struct DiffArgs {
     /// Show resources that are no longer in the Compose files as removed, like 'stack deploy --prune'
     #[arg(long)]
     pub prune: bool,
+    /// Give known databases the current images of their tags; by default they keep theirs
+    #[arg(long)]
+    pub update_databases: bool,
+    /// Show the values of variables in the changes
+    #[arg(long)]
+    pub show_values: bool,
     /// When to resolve image tags to digests in the registry: always, changed or never
     #[arg(long, value_name = "WHEN", default_value = "always")]
     pub resolve_image: String,

@@ -74,10 +74,11 @@ pub struct ClusterArgs {
     #[arg(long, value_name = "COUNT")]
     pub snapshot_interval: Option<String>,
     /// Address pools that subnets of new networks are allocated from; replaces the current pools
-    /// [default: 10.0.0.0/8 and a cluster-specific IPv6 range]
+    /// [default: 10.80.0.0/13, 10.72.0.0/13 and a cluster-specific IPv6 range]
     #[arg(long = "default-addr-pool", value_name = "CIDR", value_delimiter = ',')]
     pub default_addr_pools: Vec<String>,
-    /// Prefix length of IPv4 subnets allocated from the pools; IPv6 subnets are always /64 [default: 24]
+    /// Prefix length of IPv4 subnets allocated from the pools; IPv6 subnets are always /64 [default: 22 for the default
+    /// pools, otherwise 24]
     #[arg(long, value_name = "LENGTH")]
     pub default_addr_pool_mask_length: Option<String>,
     /// Privileges that services may request, comma-separated: devices, host-namespaces, privileged,
@@ -238,6 +239,9 @@ pub struct UpgradeArgs {
     /// Enable the features of the new version; the upgrade can then no longer be rolled back
     #[arg(long, conflicts_with_all = ["packages", "force"])]
     pub finalize: bool,
+    /// With --finalize, whether a cluster whose traffic between nodes is in clear switches to WireGuard [default: ask]
+    #[arg(long, requires = "finalize", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub encrypt: Option<bool>,
 }
 
 /// Options of `swarm unlock-key`.

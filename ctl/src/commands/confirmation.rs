@@ -15,6 +15,15 @@ pub fn ask(printer: &Printer, question: &str) -> Result<(), CliError> {
     if agreed { Ok(()) } else { Err(CliError::Declined) }
 }
 
+/// Asks in a terminal, where only a yes agrees. Elsewhere the answer is no.
+pub fn ask_in_terminal(printer: &Printer, question: &str) -> Result<bool, CliError> {
+    if !io::stdin().is_terminal() {
+        return Ok(false);
+    }
+    printer.aside(format!("{question} [y/N] "));
+    agreed(io::stdin().lock()).map_err(CliError::Answer)
+}
+
 /// Offers something in a terminal, where an empty line accepts it. Elsewhere it is declined.
 pub fn offer(printer: &Printer, question: &str) -> Result<bool, CliError> {
     if !io::stdin().is_terminal() {

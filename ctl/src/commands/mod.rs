@@ -33,6 +33,7 @@ pub mod logs;
 pub mod man;
 pub mod network;
 pub mod node;
+mod occupied_ports;
 pub mod payload;
 pub mod plugin;
 pub mod port_forward;

@@ -53,14 +53,14 @@ async fn inspect(
         client.inventory().inspect_project(request).await.map(Some)
     });
     let response = inspected.await?.into_inner();
-    for (source, node) in &response.unchecked {
-        if let Some(sent) = services.iter().find_map(|(_, paths)| paths.get(source)) {
-            session.printer.warning(&quote::one_line(&format!(
-                "cannot verify that {} has arrived, because node {node} did not respond: see 'shoal status'",
-                sent.path
-            )));
-        }
-    }
-    let lines = services.iter().flat_map(|(name, paths)| undelivered(name, paths, &response));
+    let unchecked = response.unchecked.iter().filter_map(|(source, node)| {
+        let sent = services.iter().find_map(|(_, paths)| paths.get(source))?;
+        Some(format!(
+            "cannot verify that {} has arrived, because node {node} did not respond: see 'shoal status'",
+            sent.path
+        ))
+    });
+    let lines =
+        services.iter().flat_map(|(name, paths)| undelivered(name, paths, &response)).chain(unchecked);
     Ok(lines.map(|line| format!("stack {stack}: {}", quote::one_line(&line))).collect())
 }

@@ -1,6 +1,6 @@
 //! `shoal route`, and the URLs that end a deployment.
 
-use super::{Session, retry::until_over, route_logs};
+use super::{Session, confirmation, occupied_ports, retry::until_over, route_logs, swarm};
 use crate::{
     args::{
         route::{RouteCommand, RouteLsArgs},
@@ -49,18 +49,35 @@ pub async fn list(client: &Client) -> Result<ListRoutesResponse, Status> {
 
 /// Waits until the routes of deployed services are served, and prints their URLs or why they are not.
 ///
-/// It does not fail if they are not, because the deployment has succeeded and the cluster keeps trying.
+/// It fails if a URL or port that a service's last change added does not work. The cluster keeps trying.
 pub async fn report(
+    session: &Session,
+    client: Client,
+    services: &[Service],
+    args: &WaitArgs,
+) -> Result<(), CliError> {
+    let waits = !args.is_detached();
+    let mut faults = if waits { occupied_ports::faults(&client, services).await? } else { Vec::new() };
+    if services.iter().any(route_report::may_have_routes) {
+        let mut listed = wait(session, client.clone(), services, args).await?;
+        if waits && accept_terms(session, &client, &listed).await? {
+            listed = wait(session, client, services, args).await?;
+        }
+        print(session, &listed, waits && !args.quiet);
+        faults.extend(route_report::faults(&listed, services, times::now_ms()).into_iter().filter(|_| waits));
+    }
+    if faults.is_empty() { Ok(()) } else { Err(CliError::NotLive(faults)) }
+}
+
+/// Returns the routes of these services once none is pending, or after the time limit or Ctrl-C.
+async fn wait(
     session: &Session,
     mut client: Client,
     services: &[Service],
     args: &WaitArgs,
-) -> Result<(), CliError> {
-    if !services.iter().any(route_report::may_have_routes) {
-        return Ok(());
-    }
-    let waits = !args.is_detached() && !args.quiet;
-    let (started, mut has_noted) = (Instant::now(), false);
+) -> Result<ListRoutesResponse, CliError> {
+    let waits = !args.is_detached();
+    let (started, mut has_noted) = (Instant::now(), args.quiet);
     let (mut last, mut was_ready) = (None, false);
     let polling = until_over(session, &mut client, async |client| {
         let listed = route_report::of_services(list(client).await?, services);
@@ -75,22 +92,36 @@ pub async fn report(
         }
         Ok(is_over.then_some(()))
     });
-    let outcome = tokio::select! {
+    tokio::select! {
         // Polling only reads, so it can stop at any point.
-        outcome = timeout(WAIT_MAX, polling) => outcome.unwrap_or(Ok(())),
-        signal = tokio::signal::ctrl_c() => {
-            signal.map_err(CliError::Signal)?;
-            Ok(())
-        }
-    };
-    match (outcome, last) {
-        (Err(error), _) => warn(session, [format!("cannot list the routes: {}", error.report())]),
-        (Ok(()), None) => {
-            warn(session, ["the managers did not list the routes: see 'shoal route ls'".to_owned()])
-        }
-        (Ok(()), Some(listed)) => print(session, &listed, waits),
+        outcome = timeout(WAIT_MAX, polling) => outcome.unwrap_or(Ok(()))?,
+        signal = tokio::signal::ctrl_c() => signal.map_err(CliError::Signal)?,
     }
-    Ok(())
+    last.ok_or_else(|| {
+        CliError::NotLive(vec!["the managers did not list the routes: see 'shoal route ls'".to_owned()])
+    })
+}
+
+/// Asks in a terminal whether to accept the CA's terms, if a certificate waits for that. Returns whether it has.
+async fn accept_terms(
+    session: &Session,
+    client: &Client,
+    listed: &ListRoutesResponse,
+) -> Result<bool, CliError> {
+    let Some((directory, authority)) = route_report::unaccepted_authority(listed) else { return Ok(false) };
+    let question = format!("Certificates are ordered from {authority}. Accept its terms of service?");
+    if !confirmation::ask_in_terminal(&session.printer, &question)? {
+        return Ok(false);
+    }
+    swarm::update::change(client, |cluster| {
+        let mut spec = cluster.spec.clone().unwrap_or_default();
+        directory.clone_into(
+            &mut spec.edge.get_or_insert_default().acme.get_or_insert_default().accepted_directory,
+        );
+        spec
+    })
+    .await?;
+    Ok(true)
 }
 
 fn print(session: &Session, listed: &ListRoutesResponse, has_waited: bool) {

@@ -14,7 +14,7 @@ impl Wording for CliWording {
     }
 
     fn spec_diff(&self, before: &ServiceSpec, after: &ServiceSpec) -> Vec<String> {
-        stack_changes::spec_diff(Some(before), Some(after))
+        stack_changes::spec_diff(Some(before), Some(after), false)
             .unwrap_or_else(|error| vec![format!("~ cannot compare the specs: {error}")])
     }
 }

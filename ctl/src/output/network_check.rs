@@ -145,6 +145,7 @@ mod tests {
 
     fn node(differences: &[&str], repairs: u64) -> CheckedNode {
         let found = NetworkFinding {
+            occupied_ports: Vec::new(),
             network_id: "id".into(),
             name: "front".into(),
             differences: differences.iter().map(ToString::to_string).collect(),

@@ -53,6 +53,26 @@ pub fn lines(listed: &ListRoutesResponse, now_ms: i64) -> Vec<String> {
     lines
 }
 
+/// Returns why the hosts that the last change of these services added are not served.
+pub fn faults(listed: &ListRoutesResponse, services: &[Service], now_ms: i64) -> Vec<String> {
+    let no_proxy = missing_proxies(listed).filter(|_| listed.proxies_running == 0);
+    let fault = |it: &ListedRoute| {
+        let route = it.route.as_ref()?;
+        let before = services
+            .iter()
+            .filter(|service| service.id == it.service_id)
+            .filter_map(|it| it.previous_spec.as_ref()?.routes.as_ref());
+        let is_known = before
+            .flat_map(|routes| &routes.list)
+            .any(|old| (&old.host, &old.tls) == (&route.host, &route.tls));
+        let lacks_certificate =
+            it.certificate.as_ref().is_some_and(|it| !certificates::is_served(it, now_ms));
+        line(it, no_proxy.as_deref(), now_ms)
+            .filter(|_| !is_known && (no_proxy.is_some() || lacks_certificate))
+    };
+    distinct(listed.routes.iter().filter_map(fault))
+}
+
 /// Returns only the lines about terms of service that have not been accepted.
 pub fn terms_only(listed: &ListRoutesResponse, now_ms: i64) -> Vec<String> {
     let blocked = certificates_of(listed).filter(|certificate| certificate.state() == State::NeedsTerms);
@@ -102,12 +122,18 @@ fn without_certificate(certificate: &SiteCertificate, now_ms: i64) -> Option<Str
     Some(format!("https://{} {problem}", certificate.host))
 }
 
-fn terms_notice(listed: &ListRoutesResponse) -> Option<String> {
+/// Returns the directory and the name of the CA whose terms a certificate waits for.
+pub fn unaccepted_authority(listed: &ListRoutesResponse) -> Option<(&str, String)> {
     let blocked = certificates_of(listed).find(|certificate| certificate.state() == State::NeedsTerms)?;
     let authority = match blocked.directory.as_str() {
         DEFAULT_ACME_DIRECTORY => format!("Let's Encrypt ({DEFAULT_ACME_DIRECTORY})"),
         directory => directory.to_owned(),
     };
+    Some((&blocked.directory, authority))
+}
+
+fn terms_notice(listed: &ListRoutesResponse) -> Option<String> {
+    let (_, authority) = unaccepted_authority(listed)?;
     Some(format!(
         "Certificates are ordered from {authority}. To accept its terms of service, run:\n\n    {ACCEPT_TERMS}"
     ))

@@ -88,6 +88,8 @@ pub fn apply_encryption(args: &EncryptionSettings, spec: &mut Option<DataPathSpe
     edit(spec, |data_path| {
         data_path.mtu = mtu.or(data_path.mtu);
         data_path.encrypted = args.encrypt.unwrap_or(data_path.encrypted);
+        data_path.is_encryption_declined =
+            args.encrypt.map_or(data_path.is_encryption_declined, |encrypt| !encrypt);
         data_path.wireguard_port = port.unwrap_or(data_path.wireguard_port);
     });
 }
@@ -156,10 +158,7 @@ mod tests {
 
     #[test]
     fn options_that_restate_the_defaults_send_nothing() {
-        assert_eq!(
-            updated(&["--encrypt=false --shared-host none --acme-ca none"]),
-            Ok(ClusterSpec::default())
-        );
+        assert_eq!(updated(&["--shared-host none --acme-ca none"]), Ok(ClusterSpec::default()));
     }
 
     #[test]
@@ -195,7 +194,7 @@ mod tests {
         );
         assert_eq!(
             updated(&["--encrypt", "--encrypt=false"]).unwrap().data_path,
-            Some(DataPathSpec::default())
+            Some(DataPathSpec { is_encryption_declined: true, ..Default::default() })
         );
     }
 

@@ -77,7 +77,7 @@ services:
 ";
     assert_eq!(stdout, expected);
     let stderr = String::from_utf8(output.stderr).unwrap();
-    assert!(stderr.contains("compose.yaml:7:5: services.web.attach: ignored: "), "{stderr}");
+    assert!(!stderr.contains("attach"), "{stderr}");
     assert!(fake.script().calls.is_empty(), "nobody was asked");
     let mut as_written = fake.command(&["stack", "config", "--skip-interpolation"]);
     let output = as_written.current_dir(folder.path()).output().await.unwrap();

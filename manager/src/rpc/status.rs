@@ -255,6 +255,7 @@ pub fn of_source(error: SourceError) -> Status {
         SourceError::NoVariable(..) => Code::NotFound,
         SourceError::Revoked => Code::Unauthenticated,
         SourceError::TooMany
+        | SourceError::UntrustedVariables(..)
         | SourceError::NotFollowing(_)
         | SourceError::Following(_)
         | SourceError::Removing(_)

@@ -115,6 +115,7 @@ impl From<&Cluster> for wire::Cluster {
             root_identifier: String::new(),
             rebalancing_since: cluster.rebalancing_since.map(|at| at.0),
             encryption: cluster.encryption.as_ref().map(wire::EncryptionStatus::from),
+            needs_encryption_choice: false,
         }
     }
 }

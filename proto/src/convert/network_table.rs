@@ -42,6 +42,10 @@ impl From<&NetworkPeer> for wire::NetworkPeer {
     }
 }
 
+fn allowed_clients((port, subnets): (&u16, &Vec<ipnet::IpNet>)) -> (u32, wire::AllowedClients) {
+    ((*port).into(), wire::AllowedClients { subnets: subnets.iter().map(ToString::to_string).collect() })
+}
+
 impl From<&NetworkService> for wire::NetworkService {
     fn from(service: &NetworkService) -> Self {
         wire::NetworkService {
@@ -55,6 +59,7 @@ impl From<&NetworkService> for wire::NetworkService {
             holds: service.holds,
             route_ports: service.route_ports.iter().copied().map(u32::from).collect(),
             edge: service.edge,
+            allowed_clients: service.allowed_clients.iter().map(allowed_clients).collect(),
         }
     }
 }
@@ -169,7 +174,15 @@ impl TryFrom<wire::NetworkService> for NetworkService {
             Ok((well_formed("task_id", one.task_id.parse())?, well_formed("by_hand", aliases)?))
         });
         let route_ports: Result<BTreeSet<u16>, _> = wire.route_ports.into_iter().map(u16::try_from).collect();
+        let allowed_clients = wire.allowed_clients.into_iter().map(|(port, list)| {
+            let subnets = list.subnets.iter().map(|text| text.parse()).collect();
+            Ok((
+                well_formed("allowed_clients", u16::try_from(port))?,
+                well_formed("allowed_clients", subnets)?,
+            ))
+        });
         Ok(NetworkService {
+            allowed_clients: allowed_clients.collect::<Result<_, WireError>>()?,
             id: well_formed("id", wire.id.parse())?,
             name: well_formed("name", Name::try_from(wire.name))?,
             aliases: well_formed("aliases", aliases)?,
@@ -298,6 +311,7 @@ pub(super) mod tests {
                 by_hand: [(Id::from_bits(7), BTreeSet::from(["db".parse().unwrap()]))].into(),
                 holds: true,
                 route_ports: BTreeSet::from([8000]),
+                allowed_clients: Default::default(),
                 edge: true,
             }],
             remove_services: vec![Id::from_bits(8)],

@@ -34,6 +34,7 @@ impl From<&PublishedPort> for wire::PublishedPort {
             mode: mode.into(),
             host_ip: port.host_ip.map(|host_ip| host_ip.to_string()).unwrap_or_default(),
             traffic: traffic.into(),
+            is_filtered: port.is_filtered,
         }
     }
 }
@@ -83,6 +84,7 @@ pub(super) fn port(
         mode: mode?,
         host_ip: host_ip?,
         traffic: traffic?,
+        is_filtered: wire.is_filtered,
     };
     check_host_mode(entry, &port, problems);
     Some(port)

@@ -21,6 +21,7 @@ impl From<&StackSpec> for wire::StackSpec {
             services: spec.services.iter().map(wire::StackService::from).collect(),
             networks: spec.networks.iter().map(wire::NetworkSpec::from).collect(),
             payloads: spec.payloads.iter().map(wire::PayloadSpec::from).collect(),
+            variables: (!spec.variables.is_empty()).then(|| (&spec.variables).into()),
         }
     }
 }
@@ -43,7 +44,11 @@ impl From<&StackDependency> for wire::StackDependency {
             StackCondition::Healthy => Condition::Healthy,
             StackCondition::Completed => Condition::Completed,
         };
-        wire::StackDependency { service: dependency.service.to_string(), condition: condition.into() }
+        wire::StackDependency {
+            service: dependency.service.to_string(),
+            condition: condition.into(),
+            restart: false,
+        }
     }
 }
 
@@ -92,7 +97,8 @@ impl TryFrom<wire::StackSpec> for StackSpec {
         let networks: Vec<_> = wire.networks.into_iter().filter_map(network).collect();
         let payloads = stack_payloads::specs(wire.payloads, &mut problems);
         let Some(name) = name else { return Err(problems) };
-        let spec = StackSpec { name, services, networks, payloads };
+        let variables = wire.variables.unwrap_or_default().into();
+        let spec = StackSpec { name, services, networks, payloads, variables };
         check(&spec, &mut problems);
         problems.finish(spec)
     }
@@ -194,8 +200,13 @@ mod tests {
             StackService { spec, keep_scale: false, depends_on, keep_suspended: false }
         };
         let services = vec![service("a", ""), service("b", "a"), service("c", "d"), service("d", "c")];
-        let spec =
-            StackSpec { name: "shop".parse().unwrap(), services, networks: Vec::new(), payloads: Vec::new() };
+        let spec = StackSpec {
+            name: "shop".parse().unwrap(),
+            services,
+            networks: Vec::new(),
+            payloads: Vec::new(),
+            variables: Default::default(),
+        };
         let refused = StackSpec::try_from(wire::StackSpec::from(&spec)).unwrap_err();
         let fields: Vec<_> = refused.0.iter().map(|problem| problem.field.as_str()).collect();
         assert_eq!(fields, ["service c", "service d"]);
@@ -209,6 +220,7 @@ mod tests {
         };
         let network = wire::NetworkSpec { name: "shop_front".into(), ..Default::default() };
         let spec = wire::StackSpec {
+            variables: None,
             name: "-shop".into(),
             services: vec![service("shop_web"), service("-")],
             networks: vec![network.clone()],
@@ -218,6 +230,7 @@ mod tests {
             StackSpec::try_from(spec).unwrap_err().0.into_iter().map(|problem| problem.field).collect();
         assert_eq!(fields, ["STACK", "service shop_web: IMAGE", "service -: --name", "service -: IMAGE"]);
         let twice = wire::StackSpec {
+            variables: None,
             name: "shop".into(),
             services: vec![],
             networks: vec![network.clone(), network],

@@ -40,6 +40,9 @@ pub struct DataPathSpec {
     /// The largest IP packet between nodes, in bytes; `None` leaves it to each node's interface.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u16>,
+    /// Whether a user has chosen traffic in clear.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_encryption_declined: bool,
 }
 
 /// The state of encryption, while it is on or being turned on.
@@ -169,7 +172,14 @@ impl fmt::Display for TunnelKey {
 
 impl Default for DataPathSpec {
     fn default() -> Self {
-        Self { port: DATA_PATH_PORT, encrypted: false, wireguard_port: None, key_epoch: 0, mtu: None }
+        Self {
+            port: DATA_PATH_PORT,
+            encrypted: false,
+            wireguard_port: None,
+            key_epoch: 0,
+            mtu: None,
+            is_encryption_declined: false,
+        }
     }
 }
 

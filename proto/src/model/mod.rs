@@ -61,6 +61,7 @@ pub mod permission;
 pub mod placement_rules;
 pub mod platform;
 pub mod port;
+pub mod port_access;
 pub mod priority;
 pub mod probe;
 pub mod problem;

@@ -217,6 +217,9 @@ pub struct NetworkService {
     /// In the ingress network, the container ports that the edge proxies may connect to.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub route_ports: BTreeSet<u16>,
+    /// In the ingress network, the clients that its filtered ports admit besides the nodes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub allowed_clients: super::port_access::AllowedClients,
     /// Whether its tasks are the edge proxies.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub edge: bool,

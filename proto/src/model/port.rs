@@ -24,6 +24,9 @@ pub struct PublishedPort {
     /// Which tasks a node sends to; with [`PortMode::Ingress`] only.
     #[serde(default)]
     pub traffic: PortTraffic,
+    /// Whether it admits only the cluster's nodes and [`ServiceSpec::allowed_clients`](super::ServiceSpec::allowed_clients).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_filtered: bool,
 }
 
 /// A transport protocol.
@@ -60,7 +63,15 @@ impl PublishedPort {
     /// A port of every node, at all of their addresses.
     pub fn ingress(protocol: PortProtocol, published: NonZeroU16, target: NonZeroU16) -> Self {
         let (published, mode) = (Some(published), PortMode::Ingress);
-        Self { protocol, published, target, mode, host_ip: None, traffic: PortTraffic::Cluster }
+        Self {
+            protocol,
+            published,
+            target,
+            mode,
+            host_ip: None,
+            traffic: PortTraffic::Cluster,
+            is_filtered: false,
+        }
     }
 
     /// A port of the tasks' own nodes, at all of their addresses.

@@ -254,7 +254,7 @@ impl ServiceSpec {
 
     /// Returns whether the service's tasks are in the ingress network, for published ports or for routes.
     pub fn uses_ingress_network(&self) -> bool {
-        self.publishes_ingress() || self.is_routed()
+        self.has_port_in_ingress() || self.is_routed()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::{
     Name, NetworkId, NetworkSpec, PayloadId, PayloadSpec, ServiceId, ServiceSpec, StackId, Timestamp,
+    variables::VariableUse,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -33,6 +34,9 @@ pub struct StackSpec {
     /// themselves.
     #[serde(default)]
     pub payloads: Vec<PayloadSpec>,
+    /// The variables of its Compose files.
+    #[serde(default, skip_serializing_if = "VariableUse::is_empty")]
+    pub variables: VariableUse,
 }
 
 /// A service of a stack.

@@ -1,19 +1,52 @@
 //! The variables that a cluster stores for a stack's Compose files.
 
 use serde::{Deserialize, Serialize};
-use std::{cmp::Reverse, collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 /// The maximum size of a stored Compose file, and of a stack's variables, in bytes.
 pub const STORED_BYTES_MAX: usize = 512 << 10;
 const VARIABLES_MAX: usize = 1_000;
 const NAME_BYTES_MAX: usize = 255;
-/// Shorter values, such as `true` or a port, are no secrets, and occur in any output.
-const REDACTED_BYTES_MIN: usize = 6;
 
 /// Values by name. `Debug` shows only the names.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Variables(pub BTreeMap<String, String>);
+
+/// The names of the variables that a stack's Compose files refer to.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VariableUse {
+    /// Those with a value.
+    pub set: BTreeSet<String>,
+    /// Those that are set but empty, or for which a default applies, or whose entry is omitted.
+    pub defaulted: BTreeSet<String>,
+    /// Those that become empty.
+    pub unset: BTreeSet<String>,
+}
+
+impl VariableUse {
+    /// Returns whether the files refer to no variable.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl From<&VariableUse> for crate::wire::VariableUse {
+    fn from(VariableUse { set, defaulted, unset }: &VariableUse) -> Self {
+        let [set, defaulted, unset] = [set, defaulted, unset].map(|names| names.iter().cloned().collect());
+        Self { set, defaulted, unset }
+    }
+}
+
+impl From<crate::wire::VariableUse> for VariableUse {
+    fn from(wire: crate::wire::VariableUse) -> Self {
+        let [set, defaulted, unset] = [wire.set, wire.defaulted, wire.unset].map(BTreeSet::from_iter);
+        Self { set, defaulted, unset }
+    }
+}
 
 /// Variables that cannot be stored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,16 +85,6 @@ impl Variables {
         }
         Ok(())
     }
-
-    /// Replaces the values in a text with `***`. Each line of a value counts, because programs prefix lines.
-    pub fn redact(&self, text: &str) -> String {
-        let lines = self.0.values().flat_map(|value| value.lines()).map(str::trim);
-        let mut found: Vec<&str> =
-            lines.filter(|line| line.len() >= REDACTED_BYTES_MIN && text.contains(line)).collect();
-        // One value may contain another.
-        found.sort_by_key(|line| Reverse(line.len()));
-        found.into_iter().fold(text.to_owned(), |text, line| text.replace(line, "***"))
-    }
 }
 
 impl fmt::Debug for Variables {
@@ -81,11 +104,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_and_their_lines_are_redacted_unless_they_are_short() {
-        let pairs =
-            [("A", "hunter2"), ("B", "x:hunter2:y"), ("KEY", "first line\nsecond line"), ("ON", "true")];
-        let variables = Variables::from_iter(pairs);
-        assert_eq!(variables.redact("hunter2 x:hunter2:y true\n#1 second line"), "*** *** true\n#1 ***");
+    fn debug_output_has_no_values() {
+        let variables = Variables::from_iter([("A", "hunter2")]);
         assert!(!format!("{variables:?}").contains("hunter2"));
     }
 

@@ -17,6 +17,7 @@ pub fn data_path_spec() -> impl Strategy<Value = DataPathSpec> {
             wireguard_port,
             key_epoch,
             mtu,
+            is_encryption_declined: false,
         },
     )
 }

@@ -237,7 +237,7 @@ fn ports() -> impl Strategy<Value = Vec<PublishedPort>> {
     collection::btree_map((protocol, number()), (number(), mode_of_port(), host_ip), 0..4).prop_map(|ports| {
         let port = |((protocol, target), (number, mode, host_ip)): (_, (_, OfMode, _))| {
             let (published, mode, traffic) = mode(number);
-            PublishedPort { protocol, published, target, mode, host_ip, traffic }
+            PublishedPort { is_filtered: false, protocol, published, target, mode, host_ip, traffic }
         };
         let ports: Vec<PublishedPort> = ports.into_iter().map(port).collect();
         let mut seen = BTreeSet::new();

@@ -46,6 +46,7 @@ pub fn stack_spec() -> impl Strategy<Value = StackSpec> {
             spec
         };
         StackSpec {
+            variables: Default::default(),
             name: stack.parse().expect("letters and digits"),
             services: services.into_iter().enumerate().map(service).collect(),
             networks: (0..networks).map(network).collect(),

@@ -71,7 +71,7 @@ fn compare(client: &Path, recording: &Path) -> Result<()> {
         problems.join("\n")
     );
     // The last command left the cluster; one is needed to look for what was left behind.
-    cluster.shoal(&["swarm", "init"])?;
+    cluster.init("m1")?;
     cluster.finish()
 }
 

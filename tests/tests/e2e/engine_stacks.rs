@@ -39,7 +39,7 @@ fn a_stack_has_container_names_links_fixed_addresses_and_shared_volumes() -> Res
     };
     for (from, to, is_valid, expected) in [
         ("10.77.0.2}", "10.78.0.2}", false, "10.78.0.2 is not a host address of network `shop_back`"),
-        ("pull_policy: never", "scale: 2", true, "multiple tasks would have the same address"),
+        ("pull_policy: never", "scale: 2", false, "multiple tasks would have the same address"),
         ("test:1", "shoal.internal/absent:1", true, "is not in the cluster: load or build it"),
     ] {
         let (is_accepted, stderr) = deploy(&SHOP.replace(from, to), "--dry-run")?;

@@ -24,6 +24,7 @@ mod container_setup;
 mod copy;
 mod cron;
 mod database;
+mod defaults;
 mod devices;
 mod disaster_recovery;
 mod docker;

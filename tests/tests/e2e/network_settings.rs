@@ -12,7 +12,7 @@ fn subnet(cluster: &TestCluster, node: &str, network: &str) -> Result<String> {
 #[test]
 fn networks_have_their_subnets_from_the_pools_that_were_given() -> Result<()> {
     let cluster = TestCluster::start(1, 1)?;
-    ensure!(subnet(&cluster, "m1", "ingress")? == "10.0.0.0/24");
+    ensure!(subnet(&cluster, "m1", "ingress")? == "10.80.0.0/22");
     let pools =
         ["--default-addr-pool", "10.123.0.0/16,fd00:123::/48", "--default-addr-pool-mask-length", "26"];
     cluster.shoal(&[&["swarm", "update"], &pools[..]].concat())?;
@@ -35,7 +35,7 @@ fn networks_have_their_subnets_from_the_pools_that_were_given() -> Result<()> {
     ] {
         ensure!(refused.contains(says), "{refused}");
     }
-    cluster.shoal_on("w1", &[&["swarm", "init"], &pools[..]].concat())?;
+    cluster.shoal_on("w1", &[&["swarm", "init", "--encrypt=false"], &pools[..]].concat())?;
     ensure!(subnet(&cluster, "w1", "ingress")? == "10.123.0.0/26");
     cluster.finish()
 }

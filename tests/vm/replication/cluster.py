@@ -121,7 +121,7 @@ class Cluster:
         self.witness.power_on()
         self.power_on(*self.guests)
         leader = self.managers[1]
-        leader.shoal(f"swarm init --advertise-addr {leader.address} --availability drain")
+        leader.shoal(f"swarm init --encrypt=false --advertise-addr {leader.address} --availability drain")
         leader.shoal("swarm update --dispatcher-heartbeat 3s")
         for manager in (self.witness, self.managers[2]):
             leader.add(manager)

@@ -55,6 +55,7 @@ fn service(index: u32, serving: bool) -> NetworkService {
         by_hand: Default::default(),
         holds: false,
         route_ports: Default::default(),
+        allowed_clients: Default::default(),
         edge: false,
     }
 }

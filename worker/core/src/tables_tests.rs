@@ -111,6 +111,7 @@ fn service(number: u128, serving: bool) -> NetworkService {
         by_hand: Default::default(),
         holds: false,
         route_ports: Default::default(),
+        allowed_clients: Default::default(),
         edge: false,
     }
 }

@@ -75,6 +75,7 @@ fn names() -> Result<Names, Fault> {
         by_hand: Default::default(),
         holds: false,
         route_ports: [].into(),
+        allowed_clients: Default::default(),
         edge: false,
     };
     table.services.insert_mut(web.id, web);

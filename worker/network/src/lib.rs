@@ -89,7 +89,7 @@ mod wiring;
 pub use challenge::ChallengeError;
 pub use config::NetworkConfig;
 pub use conntrack::ConntrackError;
-pub use data_path::{DataPathConfig, DataPathError, NodeKey, check_encryption, has_kernel_wireguard};
+pub use data_path::{DataPathConfig, DataPathError, NodeKey, check_encryption};
 pub use error::NetworkError;
 pub use kept_table::KeptTable;
 pub use link_error::LinkError;

@@ -19,7 +19,10 @@ pub enum PortOperation {
 
 /// The operations whose last attempt failed. Reading them never waits for an attempt.
 #[derive(Debug, Default)]
-pub struct PortFaults(Mutex<BTreeMap<PortOperation, String>>);
+pub struct PortFaults {
+    failures: Mutex<BTreeMap<PortOperation, String>>,
+    occupied: Mutex<Vec<String>>,
+}
 
 impl PortFaults {
     /// Records an operation's failure; `None` if it succeeded or is no longer needed.
@@ -28,6 +31,16 @@ impl PortFaults {
             Some(fault) => self.lock().insert(operation, fault),
             None => self.lock().remove(&operation),
         };
+    }
+
+    /// Records the ingress ports that host processes hold.
+    pub fn set_occupied(&self, ports: Vec<String>) {
+        *self.occupied.lock().unwrap_or_else(PoisonError::into_inner) = ports;
+    }
+
+    /// Returns those ports.
+    pub fn occupied(&self) -> Vec<String> {
+        self.occupied.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Describes the first failures, and counts the rest.
@@ -41,7 +54,7 @@ impl PortFaults {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PortOperation, String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -94,7 +94,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         of_node.devices.retain(|one| devices.iter().all(|described| described.path != one.path));
         of_node.devices.extend(devices);
         mounts.extend(oci_spec::cdi::mounts(&edits, &mounts));
-        mounts.extend(self.payloads().await?);
+        mounts.extend(self.payloads(&identity).await?);
         if self.task.spec.task.edge {
             mounts.push(self.proxy_sockets(&mut staged).await?);
         }
@@ -207,14 +207,17 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
     }
 
     /// The secrets and configs, once the managers have told them.
-    async fn payloads(&self) -> Result<Vec<ResolvedMount>, PrepareError> {
+    async fn payloads(&self, identity: &Identity) -> Result<Vec<ResolvedMount>, PrepareError> {
         let lacking =
             self.node.payloads.known().borrow().lacks(self.task).map(|(kind, used)| (kind, &used.name));
         if let Some((kind, name)) = lacking {
             (self.progress)(format!("waiting for {kind} {name} from the managers"), None);
         }
         let files = self.node.payloads.files(self.task, &self.node.description);
-        let files = self.unless_cancelled(files).await?.map_err(SecretMountsError::from)?;
+        let mut files = self.unless_cancelled(files).await?.map_err(SecretMountsError::from)?;
+        for file in files.iter_mut().filter(|file| file.uid == proto::model::PayloadUse::CONTAINER_USER) {
+            (file.uid, file.gid) = (identity.uid, identity.gid);
+        }
         Ok(secret_mounts::write(self.node, self.task, files).await?)
     }
 }

@@ -156,6 +156,7 @@ mod tests {
             by_hand: Default::default(),
             holds: false,
             route_ports: Default::default(),
+            allowed_clients: Default::default(),
             edge: false,
         };
         NetworkUpdate {

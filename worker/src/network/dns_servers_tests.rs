@@ -56,6 +56,7 @@ fn front(number: u32) -> TablesUpdate {
         by_hand: Default::default(),
         holds: false,
         route_ports: [].into(),
+        allowed_clients: Default::default(),
         edge: false,
     };
     let update = NetworkUpdate {

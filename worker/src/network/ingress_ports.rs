@@ -8,7 +8,7 @@ use crate::{
 use proto::{
     blocking,
     error_chain::Chain,
-    model::{NetworkId, NetworkTable, PublishedPort},
+    model::{NetworkId, NetworkTable, PortMode, PublishedPort},
 };
 use std::{collections::BTreeSet, net::SocketAddr};
 use tracing::{info, warn};
@@ -60,6 +60,11 @@ impl IngressPorts {
             table.change_services(|service| service.ports.retain(&is_answered));
             table
         })
+    }
+
+    /// Returns the ports that host processes hold.
+    pub(crate) fn occupied(&self) -> Vec<String> {
+        self.left.iter().map(|it| format!("{}/{}", it.key.port, it.key.protocol)).collect()
     }
 
     /// Notes that the node takes no part in a network any more, and so answers for none of its ports.
@@ -127,7 +132,7 @@ impl IngressPorts {
 
 fn opening(port: &PublishedPort) -> Option<Opening> {
     let key = PortKey { protocol: port.protocol.into(), port: port.published? };
-    Some(Opening { key, host_ip: port.host_ip })
+    (port.mode == PortMode::Ingress).then_some(Opening { key, host_ip: port.host_ip })
 }
 
 #[cfg(test)]
@@ -165,6 +170,7 @@ mod tests {
             by_hand: Default::default(),
             holds: false,
             route_ports: [].into(),
+            allowed_clients: Default::default(),
             edge: false,
         };
         table.services.insert_mut(service.id, service);

@@ -71,7 +71,12 @@ impl Kernel for NodeKernel<'_> {
             return Ok(Extent::Whole);
         }
         let relays = self.network.relay_addresses().await;
-        let limited = self.ports.lock().await.limit(self.network.host(), table, &relays).await;
+        let limited = {
+            let mut ports = self.ports.lock().await;
+            let limited = ports.limit(self.network.host(), table, &relays).await;
+            self.network.port_faults().set_occupied(ports.occupied());
+            limited
+        };
         self.network.overlays().apply(limited.as_ref().unwrap_or(table)).await?;
         self.network.sync_relays().await;
         Ok(if limited.is_some() { Extent::ButPorts } else { Extent::Whole })

@@ -105,6 +105,7 @@ impl NetworkChecks {
             Progress::ButPorts => {
                 let mut found = finding(found, inspected);
                 found.differences.push("some of its published ports are in use by host processes".to_owned());
+                found.occupied_ports = network.port_faults().occupied();
                 found
             }
             Progress::Failed(reason) => {

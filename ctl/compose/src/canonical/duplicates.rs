@@ -3,8 +3,6 @@
 use crate::{
     merge::identity,
     node::{Map, Node, Value},
-    place::KeyPath,
-    report::Report,
 };
 use std::collections::{HashMap, hash_map::Entry};
 
@@ -12,8 +10,8 @@ use std::collections::{HashMap, hash_map::Entry};
 const LISTS: [(&str, &str); 4] =
     [("volumes", "target"), ("ports", "published"), ("secrets", "source"), ("configs", "source")];
 
-/// Deduplicates the lists of a service in long syntax, and warns about each entry that is overridden by a different one.
-pub fn remove(service: &mut Map, path: &KeyPath, report: &Report) {
+/// Deduplicates the lists of a service in long syntax.
+pub fn remove(service: &mut Map) {
     for (key, required) in LISTS {
         let Some(Value::List(list)) = service.get_mut(key).map(|node| &mut node.value) else { continue };
         let location = ["services", "*", key].map(String::from);
@@ -25,14 +23,7 @@ pub fn remove(service: &mut Map, path: &KeyPath, report: &Report) {
                 continue;
             }
             match positions.entry(identity(&location, &node)) {
-                Entry::Occupied(entry) => {
-                    let earlier = &mut list[*entry.get()];
-                    if *earlier != node {
-                        let message = format!("ignored: overridden by the entry at {}", node.place);
-                        report.warn(&earlier.place, &path.key(key), message);
-                    }
-                    *earlier = node;
-                }
+                Entry::Occupied(entry) => list[*entry.get()] = node,
                 Entry::Vacant(entry) => {
                     entry.insert(list.len());
                     list.push(node);

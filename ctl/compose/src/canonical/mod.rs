@@ -142,7 +142,7 @@ fn service(node: &mut Node, path: &KeyPath, home: &Home, report: &Report) {
     }
     ports::expand(service, &path.key("ports"), report);
     volumes::expand(service, &path.key("volumes"), home, report);
-    duplicates::remove(service, path, report);
+    duplicates::remove(service);
 }
 
 fn build_section(build: &mut Map, home: &Home) {

@@ -24,10 +24,10 @@ pub fn expand(service: &mut Map, path: &KeyPath, home: &Home, report: &Report) {
             Value::Text(text) => {
                 let unknown = |option: &str| {
                     let choices = "use ro, rw, z, Z, nocopy, or a propagation mode such as rshared";
-                    report.warn(
+                    report.error(
                         &node.place,
                         &path.nth(nth),
-                        format!("ignored: unknown volume option `{option}`: {choices}"),
+                        format!("unknown volume option `{option}`: {choices}"),
                     );
                 };
                 let map = short(text, &node.place, home, unknown);

@@ -54,9 +54,10 @@ impl Loader<'_> {
 
     /// Fills in the entries without a value from the project's variables, and removes those that are unset.
     fn inherit(&self, entries: &mut Map, scope: &Scope) {
-        for (key, node) in entries.iter_mut() {
-            if node.is_null()
-                && let Some(value) = scope.variables.get(&key.text)
+        for (key, node) in entries.iter_mut().filter(|(_, node)| node.is_null()) {
+            let value = scope.variables.get(&key.text);
+            self.report.used_variable(&key.text, value.as_ref().is_some_and(|it| !it.is_empty()));
+            if let Some(value) = value
                 && self.report.has_room(value.len() / 64, &node.place)
             {
                 node.value = Value::Text(value);
@@ -89,6 +90,7 @@ impl Loader<'_> {
                 if !self.report.has_room(1 + value.len() / 64, &one.place) {
                     return;
                 }
+                self.report.used_variable(&name, !value.is_empty());
                 values.set(Key { text: name, place: one.place.clone() }, Node::text(value, &one.place));
             }
         }
@@ -125,7 +127,13 @@ impl Loader<'_> {
         let is_optional = map
             .get("required")
             .is_some_and(|node| node.value == Value::Bool(false) || node.as_text() == Some("false"));
-        let text = match self.decoded(path) {
+        let text = self.decoded(path);
+        if is_optional {
+            // Its variables are lost with it. The directory differs between checkouts.
+            let name = path.rsplit('/').next().unwrap_or(path);
+            self.report.used_variable(&format!("env_file {name}"), text.is_ok());
+        }
+        let text = match text {
             Ok(text) => Ok(text),
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 Err(format!("cannot read {path}: {error}"))

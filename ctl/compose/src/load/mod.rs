@@ -1,5 +1,6 @@
 //! Reading a project: files, what they include and extend, and variables, all put together in one tree.
 
+mod container_references;
 mod env_files;
 mod extends;
 mod include;
@@ -51,7 +52,11 @@ pub fn load(source: &Source, report: &Report) -> Option<(Node, Values, BTreeMap<
     let loader = Loader::new(source, report);
     let place = SourceLocation::outside("");
     let own = loader.variables(source.env_files, &directory, &place, source.variable);
-    let variables = Variables { outer: source.variable, own };
+    let mut variables = Variables { outer: source.variable, own };
+    if variables.get(crate::PROJECT_NAME).is_none() {
+        let name = source.paths.iter().rev().find_map(|path| loader.project_name(path, &variables));
+        variables.own.extend(name.map(|name| (crate::PROJECT_NAME.to_owned(), name)));
+    }
     let scope = Scope { directory: &directory, variables: &variables };
     let Some(mut tree) = loader.project(source.paths, &place, &scope, &mut Vec::new()) else {
         if !report.has_errors() {
@@ -62,6 +67,7 @@ pub fn load(source: &Source, report: &Report) -> Option<(Node, Values, BTreeMap<
     };
     loader.fill_environments(&mut tree, &scope);
     loader.fill_profiles(&mut tree, &scope);
+    container_references::resolve(&mut tree);
     Some((tree, loader.values.into_inner(), variables.own))
 }
 
@@ -141,6 +147,21 @@ impl<'a> Loader<'a> {
             }
         }
         all
+    }
+
+    /// Returns the top-level `name` of a file. Errors are reported when the file is loaded.
+    fn project_name(&self, path: &str, variables: &Variables) -> Option<String> {
+        let (text, report) =
+            (self.decoded(path).ok().filter(|text| text.contains("name"))?, Report::default());
+        let documents = yaml::documents(path, &text, &report);
+        let node = documents.iter().rev().find_map(|document| document.as_map()?.get("name"))?;
+        interpolate::expand(
+            node.as_text()?,
+            &|name| variables.get(name),
+            &node.place,
+            &KeyPath::root(),
+            &report,
+        )
     }
 
     fn decoded(&self, path: &str) -> io::Result<String> {

@@ -74,13 +74,8 @@ pub enum PullPolicy {
     Build,
 }
 
-const UNSUPPORTED: &[(&str, &str)] = &[
-    ("cache_from", "external caches are not supported; each stack has a build cache in the cluster"),
-    ("cache_to", "external caches are not supported; each stack has a build cache in the cluster"),
-    ("isolation", "applies only to Windows containers"),
-    ("provenance", "attestations are not supported"),
-    ("sbom", "attestations are not supported"),
-];
+/// The keys that do not affect the files of the image.
+const WITHOUT_EFFECT: &[&str] = &["cache_from", "cache_to", "isolation", "provenance", "sbom"];
 
 impl Build {
     /// Returns whether a context is something other than a local path.
@@ -148,7 +143,7 @@ fn section(fields: Fields) -> Build {
         let message = "ignored: only one platform is built, the service's platform or else the builder's";
         fields.report.warn(&second.place, &fields.at("platforms"), message);
     }
-    fields.not_honoured(UNSUPPORTED);
+    fields.accepted(WITHOUT_EFFECT);
     fields.finish();
     build
 }
@@ -158,7 +153,7 @@ fn secret(fields: Fields) -> Option<(String, At<String>)> {
     if source.is_none() {
         fields.report.error(fields.place, &fields.path, "a source is required: add source: NAME");
     }
-    fields.not_honoured(&["uid", "gid", "mode"].map(|key| (key, "set it in the Dockerfile's RUN --mount")));
+    fields.rejected(&["uid", "gid", "mode"].map(|key| (key, "set it in the Dockerfile's RUN --mount")));
     fields.finish();
     let source = source?;
     Some((target.map_or_else(|| source.value.clone(), |target| target.value), source))
@@ -173,10 +168,7 @@ impl PullPolicy {
             "never" => PullPolicy::Never,
             "always" => PullPolicy::Always,
             "build" if has_build => PullPolicy::Build,
-            "build" => {
-                warn("ignored: the service has no build section");
-                return None;
-            }
+            "build" => return None,
             periodic
                 if matches!(periodic, "daily" | "weekly" | "refresh") || periodic.starts_with("every_") =>
             {
@@ -187,7 +179,8 @@ impl PullPolicy {
                 PullPolicy::Always
             }
             other => {
-                warn(&format!("ignored: unknown policy `{other}`; use build, always, missing or never"));
+                let message = format!("unknown policy `{other}`: use build, always, missing or never");
+                service.report.error(&policy.place, &policy.path, message);
                 return None;
             }
         };

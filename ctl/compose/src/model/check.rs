@@ -12,7 +12,9 @@ impl Project {
     pub fn choose(&mut self, profiles: &[String], report: &Report) {
         let is_chosen = |service: &Service| {
             let chosen = |own: &At<String>| {
-                profiles.iter().any(|profile| profile == EVERY_PROFILE || *profile == own.value)
+                // As in Compose, the empty name is active unless another one is.
+                profiles.is_empty() && own.is_empty()
+                    || profiles.iter().any(|profile| profile == EVERY_PROFILE || *profile == own.value)
             };
             service.profiles.is_empty() || service.profiles.iter().any(chosen)
         };

@@ -126,10 +126,6 @@ pub struct UpdateConfig {
 
 impl Deploy {
     pub(super) fn read(fields: &Fields) -> Deploy {
-        if let Some(node) = fields.map.get("x-routes") {
-            let message = "ignored under deploy: move it to the service, beside image";
-            fields.report.warn(&node.place, &fields.at("x-routes"), message);
-        }
         let resources = fields.fields("resources");
         let limits = resources.as_ref().and_then(|all| all.fields("limits"));
         let reservations = resources.as_ref().and_then(|all| all.fields("reservations"));

@@ -47,7 +47,7 @@ fn request(fields: Fields) -> DeviceRequest {
         ids: fields.texts("device_ids"),
         capabilities: fields.texts("capabilities"),
     };
-    fields.not_honoured(&[("options", "devices are configured by the CDI spec files on the nodes")]);
+    fields.rejected(&[("options", "devices are configured by the CDI spec files on the nodes")]);
     fields.finish();
     request
 }

@@ -6,7 +6,7 @@ use crate::{
     place::At,
 };
 use proto::{
-    model::{TmpfsMountOptions, TmpfsOptionError, mount_options::ANYWHERE_LABEL},
+    model::{TmpfsMountOptions, mount_options::ANYWHERE_LABEL},
     tmpfs::{TmpfsOptions, mount_options},
 };
 
@@ -87,10 +87,7 @@ pub(super) fn read(service: &Fields) -> Vec<Mount> {
         let options =
             mount_options(options).filter_map(|option| tmpfs_option(service, text.with(option.to_owned())));
         let same = |mount: &Mount| mount.kind.value == MountKind::Tmpfs && mount.target.value == target;
-        if let Some(earlier) = mounts.iter().position(same).map(|index| mounts.remove(index).target) {
-            let message = format!("ignored: overridden by the entry at {}", text.place);
-            service.report.warn(&earlier.place, &earlier.path, message);
-        }
+        mounts.retain(|mount| !same(mount));
         mounts.push(Mount {
             kind: text.with(MountKind::Tmpfs),
             source: None,
@@ -106,16 +103,9 @@ pub(super) fn read(service: &Fields) -> Vec<Mount> {
     mounts
 }
 
-/// Checks a tmpfs option. An unsupported option is a warning, and a malformed one an error.
 fn tmpfs_option(fields: &Fields, option: At<String>) -> Option<At<MountOption>> {
-    match TmpfsMountOptions::parse([option.as_str()]) {
-        Ok(_) => return Some(option.map(MountOption::Tmpfs)),
-        Err(error @ TmpfsOptionError::Unsupported(_)) => {
-            fields.report.warn(&option.place, &option.path, format!("ignored: {error}"));
-        }
-        Err(error) => fields.report.error(&option.place, &option.path, error),
-    }
-    None
+    fields.report.read(&option, |text| TmpfsMountOptions::parse([text.as_str()]))?;
+    Some(option.map(MountOption::Tmpfs))
 }
 
 fn mount(fields: Fields) -> Option<Mount> {
@@ -188,7 +178,11 @@ fn mount(fields: Fields) -> Option<Mount> {
     }
     if let Some(kind) = &kind {
         for other in options.extract_if(.., |option| option.kind() != kind.value) {
-            fields.report.warn(&other.place, &other.path, "ignored: the option is for another type of mount");
+            fields.report.error(
+                &other.place,
+                &other.path,
+                "the option is for another type of mount: remove it",
+            );
         }
     }
     let backup = Backup::read(&fields, "x-backup");
@@ -199,7 +193,7 @@ fn mount(fields: Fields) -> Option<Mount> {
     let is_writable_bind = !read_only && kind.as_deref() == Some(&MountKind::Bind);
     let replication = replication(&fields, is_writable_bind);
     fields.accepted(&["consistency"]);
-    fields.not_honoured(&[("image", "image mounts are not supported")]);
+    fields.rejected(&[("image", "image mounts are not supported")]);
     if target.is_none() {
         fields.report.error(fields.place, &fields.path, "a mount target is required: add target: /PATH");
     }

@@ -78,7 +78,9 @@ impl Network {
             ipam: fields.fields("ipam").map(ipam).unwrap_or_default(),
             labels: fields.pairs("labels"),
         };
-        fields.not_honoured(&[("enable_ipv4", "IPv4 is always enabled")]);
+        if let Some(ipv4) = fields.truth("enable_ipv4").filter(|it| !it.value) {
+            report.error(&ipv4.place, &ipv4.path, "remove this key: IPv4 is always enabled");
+        }
         fields.finish();
         Some(network)
     }
@@ -99,9 +101,9 @@ fn ipam(fields: Fields) -> Ipam {
     if fields.text("driver").is_some_and(|driver| *driver == "default") {
         fields.accepted(&["driver"]);
     } else {
-        fields.not_honoured(&[("driver", "only the built-in IPAM driver is supported")]);
+        fields.rejected(&[("driver", "only the built-in IPAM driver is supported")]);
     }
-    fields.not_honoured(&[("options", "the built-in IPAM driver has no options")]);
+    fields.rejected(&[("options", "the built-in IPAM driver has no options")]);
     fields.finish();
     Ipam { pools }
 }
@@ -126,7 +128,7 @@ pub(super) fn attachments(service: &Fields) -> Vec<Attachment> {
                 Some(text.with(address))
             });
             let fixed = "each task has its own addresses, which the cluster assigns";
-            fields.not_honoured(&[
+            fields.rejected(&[
                 (
                     "ipv6_address",
                     "it has the same offset in its subnet as the IPv4 address; set ipv4_address",
@@ -134,6 +136,8 @@ pub(super) fn attachments(service: &Fields) -> Vec<Attachment> {
                 ("link_local_ips", fixed),
                 ("mac_address", fixed),
                 ("driver_opts", "per-service network driver options are not supported"),
+            ]);
+            fields.not_honoured(&[
                 ("priority", "network priorities are not supported"),
                 ("gw_priority", "the default route uses the first network with external access"),
                 ("interface_name", "interface names are assigned automatically"),

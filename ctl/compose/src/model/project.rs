@@ -78,7 +78,7 @@ impl Project {
     pub fn read(tree: &Node, report: &Report) -> Project {
         let Some(root) = Fields::of(tree, KeyPath::root(), report) else { return Project::default() };
         root.accepted(&["version"]);
-        root.not_honoured(&[("models", "AI models are not supported")]);
+        root.rejected(&[("models", "AI models are not supported")]);
         let project = Project {
             name: root.text("name"),
             services: objects(&root, "services", |key, node| Service::read(key, node, report)),
@@ -172,7 +172,7 @@ fn file_object(key: At<String>, node: &Node, report: &Report) -> Option<FileObje
         labels: fields.pairs("labels"),
         key,
     };
-    fields.not_honoured(&[
+    fields.rejected(&[
         ("driver", "secrets and configs are always stored by the managers"),
         ("driver_opts", "secrets and configs are always stored by the managers"),
     ]);

@@ -17,6 +17,8 @@ pub struct Port {
     pub mode: Option<At<String>>,
     /// The address of the nodes.
     pub host_ip: Option<At<String>>,
+    /// The clients that it admits, from `x-allow`, separated by commas.
+    pub allow: Option<At<String>>,
 }
 
 /// A service that is to be there first.
@@ -71,12 +73,25 @@ pub(super) fn ports(service: &Fields) -> Vec<Port> {
             fields.text("mode"),
             fields.text("host_ip"),
         );
+        let allow = allow(&fields);
         fields.accepted(&["name", "app_protocol"]);
         fields.finish();
         let (published, protocol, mode, host_ip) = port;
-        Some(Port { at, target: target?, published, protocol, mode, host_ip })
+        Some(Port { at, target: target?, published, protocol, mode, host_ip, allow })
     };
     service.list("ports").into_iter().filter_map(port).collect()
+}
+
+/// Reads `x-allow`, a string or a list. An empty list admits only the nodes.
+fn allow(fields: &Fields) -> Option<At<String>> {
+    let node = fields.get("x-allow")?;
+    if node.as_list().is_none() {
+        return fields.text("x-allow");
+    }
+    let entries = Vec::from_iter(fields.texts("x-allow").into_iter().map(|it| it.value));
+    let value =
+        if entries.is_empty() { proto::model::port_access::NODES.to_owned() } else { entries.join(",") };
+    Some(At { value, place: node.place.clone(), path: fields.at("x-allow") })
 }
 
 pub(super) fn dependencies(service: &Fields) -> Vec<Dependency> {

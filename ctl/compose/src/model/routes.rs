@@ -140,7 +140,7 @@ fn headers(fields: &Fields, key: &'static str) -> Vec<At<String>> {
     let pairs = fields.pairs(key);
     for (_, value) in pairs.iter().filter(|(name, _)| name.contains(':')) {
         let message = "a header name ends at `:`, so the rest becomes part of the value: move it there";
-        fields.report.warn(&value.place, &value.path, message);
+        fields.report.error(&value.place, &value.path, message);
     }
     pairs.iter().map(|(name, value)| value.with(format!("{name}:{}", value.value))).collect()
 }

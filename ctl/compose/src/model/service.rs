@@ -104,6 +104,8 @@ pub struct Service {
     pub logging: Option<Logging>,
     /// How it runs in the cluster.
     pub deploy: Deploy,
+    /// Whether the file has a `deploy` section, as those for Swarm do.
+    pub has_deploy: bool,
     /// What Compose itself does when a container ends: `no`, `always`, `unless-stopped` or `on-failure[:N]`.
     pub restart: Option<At<String>>,
     /// How it is found out whether it does its work.
@@ -161,16 +163,13 @@ pub struct Logging {
     pub options: Vec<(String, At<String>)>,
 }
 
-/// What is known of Compose and not honoured, and why.
-const NOT_HONOURED: &[(&str, &str)] = &[
-    ("annotations", "annotations are not supported; use labels"),
-    ("attach", "a deployment does not stream container output; use `shoal service logs`"),
-    ("cpu_count", "set deploy.resources.limits.cpus instead"),
-    ("cpu_percent", "set deploy.resources.limits.cpus instead"),
-    ("credential_spec", "applies only to Windows containers"),
-    ("develop", "applies only to `docker compose watch`"),
+/// The keys that affect only other tools, or Windows.
+const WITHOUT_EFFECT: &[&str] =
+    &["annotations", "attach", "cpu_count", "cpu_percent", "credential_spec", "develop", "isolation"];
+
+/// The keys that are rejected, each with its reason.
+const UNSUPPORTED: &[(&str, &str)] = &[
     ("external_links", "attach both services to the same network instead"),
-    ("isolation", "applies only to Windows containers"),
     ("models", "AI models are not supported"),
     ("provider", "provider services are not supported; a service must run a container"),
     ("storage_opt", "storage driver options, such as a size limit, are not supported"),
@@ -238,6 +237,7 @@ impl Service {
             routes: routes::read(&fields),
             logging: fields.fields("logging").map(logging),
             deploy,
+            has_deploy: fields.get("deploy").is_some(),
             restart: fields.nonempty_text("restart"),
             healthcheck: fields.fields("healthcheck").map(Healthcheck::read),
             depends_on: references::dependencies(&fields),
@@ -254,7 +254,8 @@ impl Service {
         };
         service.follows = follows::read(&fields, &mut service.confinement);
         fields.accepted(&["extends", "env_file", "label_file"]);
-        fields.not_honoured(NOT_HONOURED);
+        fields.accepted(WITHOUT_EFFECT);
+        fields.rejected(UNSUPPORTED);
         if let (Some(mode), false) = (&service.network_mode, service.networks.is_empty()) {
             report.error(&mode.place, &mode.path, "conflicts with networks: remove one of them");
         }
@@ -370,7 +371,7 @@ fn network_mode(fields: &Fields) -> Option<At<NetworkMode>> {
         "none" => Ok(NetworkMode::None),
         other if other.starts_with(follows::PREFIX) => Ok(NetworkMode::None),
         other if other.starts_with("container:") => Err(format!(
-            "`{other}` is not supported, because a container exists on one node only: use service:NAME with a service of this project"
+            "`{other}` is not the container_name of a service in this project: use service:NAME with one of its services"
         )),
         other => {
             Err(format!("`{other}` is not supported: use bridge, host, none or service:NAME, or networks:"))

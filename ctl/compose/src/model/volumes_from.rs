@@ -21,13 +21,13 @@ pub(super) fn read(service: &Fields) -> Vec<VolumesFrom> {
             [key, mode @ ("ro" | "rw")] | ["service", key, mode @ ("ro" | "rw")] => (key, mode),
             ["service", key] => (key, "rw"),
             ["container", ..] => {
-                let message = "ignored: a container exists on one node only; mount its volumes by name";
-                service.report.warn(&text.place, &text.path, message);
+                let message = "no service of this project has that container_name: mount its volumes by name";
+                service.report.error(&text.place, &text.path, message);
                 return None;
             }
             _ => {
-                let message = "ignored: expected SERVICE, SERVICE:ro or SERVICE:rw";
-                service.report.warn(&text.place, &text.path, message);
+                let message = "expected SERVICE, SERVICE:ro or SERVICE:rw";
+                service.report.error(&text.place, &text.path, message);
                 return None;
             }
         };
@@ -62,8 +62,8 @@ impl Project {
         }
         let sources = pending.iter().flat_map(|key| &self.services[key].volumes_from);
         for source in sources.map(|source| &source.service).filter(|it| pending.contains(&it.value)) {
-            let message = "ignored with the service's other entries: it leads to a cycle of volumes_from; remove one entry";
-            report.warn(&source.place, &source.path, message);
+            let message = "it leads to a cycle of volumes_from: remove one entry";
+            report.error(&source.place, &source.path, message);
         }
         for (_, service) in self.services.iter_mut().filter(|(key, _)| pending.contains(*key)) {
             service.volumes_from.clear();

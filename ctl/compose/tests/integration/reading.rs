@@ -258,6 +258,7 @@ fn everything_that_is_wrong_is_named_with_its_place() {
         "wrong.yml:6:7: services.web.environment: expected a map, or a list of NAME=VALUE, got a list",
         "wrong.yml:8:17: services.web.deploy.replicas: expected an integer, got a string",
         "wrong.yml:9:28: services.web.deploy.resources.limits.memroy: unknown key: did you mean memory?",
+        "wrong.yml:10:15: services.web.volumes[0]: unknown volume option `rx`: use ro, rw, z, Z, nocopy, or a propagation mode such as rshared",
         "wrong.yml:10:15: services.web.volumes[0].source: volume `data` is not defined under volumes; the project has no volumes",
         "wrong.yml:10:36: services.web.volumes[1].type: `bnd` is not a mount type: use bind, volume or tmpfs",
         "wrong.yml:11:16: services.web.networks.front: network `front` is not defined under networks; the project has no networks",
@@ -281,12 +282,13 @@ fn what_is_not_honoured_is_named() {
     assert_eq!(warnings("voting-app.yml"), [""; 0]);
     assert_eq!(warnings("mail.yml"), [""; 0]);
     let mut files = files();
-    files.0.insert("/project/a.yml".into(), b"services: {a: {image: x, cpu_percent: 50}}".to_vec());
-    let warnings = read_with(&files, &["a.yml"], &[]).2;
-    assert!(
-        warnings.len() == 1 && warnings[0].ends_with("set deploy.resources.limits.cpus instead"),
-        "{warnings:?}"
+    files.0.insert(
+        "/project/a.yml".into(),
+        b"services: {a: {image: x, cpu_percent: 50, use_api_socket: true}}".to_vec(),
     );
+    let (_, errors, warnings) = read_with(&files, &["a.yml"], &[]);
+    assert_eq!(warnings, [""; 0]);
+    assert!(matches!(&errors[..], [only] if only.contains("use_api_socket: remove this key")), "{errors:?}");
 }
 
 #[test]

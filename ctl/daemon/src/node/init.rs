@@ -13,7 +13,7 @@ use manager::{
     new_join_tokens,
     recovery::{autolock::UnlockKey, backup::BackupKey},
 };
-use manager_core::encryption;
+use manager_core::{encryption, state::State};
 use pki::{Authority, Credentials, Issue, JoinToken, Material, imported_root::settle_roots, signer};
 use proto::{
     convert::availability_or_active,
@@ -24,11 +24,13 @@ use proto::{
         Node as NodeObject, NodeDescription, NodeSpec, NodeState, NodeStatus, Problems, Role, RootCa,
         RouteTls,
     },
-    wire::InitRequest,
+    wire::{ClusterSpec as ClusterSpecMessage, InitRequest},
 };
-use std::{net::IpAddr, time::SystemTime};
-use tracing::{info, warn};
-use worker::{check_encryption, has_kernel_wireguard, own_network, surrounded};
+use std::time::{Duration, SystemTime};
+use tracing::info;
+use worker::{check_encryption, own_network, surrounded};
+
+const TUNNEL_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What init answers.
 pub struct Initialized {
@@ -49,14 +51,11 @@ impl Node {
         let _guard = self.membership_lock.lock().await;
         self.check_outside()?;
         let mut problems = Problems::default();
-        let mut spec = match request.spec.map(ClusterSpec::try_from) {
-            Some(Ok(spec)) => spec,
-            Some(Err(wrong)) => {
+        let mut spec = ClusterSpec::try_from(with_default_pools(request.spec.unwrap_or_default()))
+            .unwrap_or_else(|wrong| {
                 problems = wrong;
                 ClusterSpec::default()
-            }
-            None => ClusterSpec::default(),
-        };
+            });
         if let Err(wrong) = settle_roots(&mut spec.external_cas, None) {
             problems.0.extend(wrong.0);
         }
@@ -68,12 +67,15 @@ impl Node {
             problems.take("--availability", availability_or_active("availability", request.availability));
         let (addresses, availability) = finish(addresses.zip(availability), problems)?;
         let data_path_addr = addresses.data_path.unwrap_or(addresses.advertise.ip());
+        spec.data_path.encrypted |= !request.no_default_encryption;
+        spec.data_path.is_encryption_declined = !spec.data_path.encrypted;
         if spec.data_path.encrypted {
-            check_encryption(Some(data_path_addr))
-                .await
-                .map_err(|error| Problems::one("--encrypt", full_chain(&error)))?;
-        } else if !request.no_default_encryption {
-            spec.data_path.encrypted = encrypts_by_default(data_path_addr).await;
+            check_encryption(Some(data_path_addr)).await.map_err(|error| {
+                Problems::one(
+                    "--encrypt",
+                    format!("{}; for traffic in clear, pass --encrypt=false", full_chain(&error)),
+                )
+            })?;
         }
         let given = Given::new(given, &self.config.advertise_addr);
         let membership = Membership { node_access: spec.node_access, ..new_membership(addresses, given) };
@@ -94,6 +96,16 @@ impl Node {
             self.activate(membership.clone(), credentials, Some(manager)).await
         })
         .await?;
+        if let Some(mut states) = self.manager().map(|manager| manager.store().watch()) {
+            // The tunnel's first report changes the cluster's version, which would fail a Docker client's next `swarm update`.
+            let has_reported = |state: &State| {
+                state.cluster().and_then(|it| it.encryption).is_none_or(|it| it.mtu.is_some())
+            };
+            let _ = tokio::time::timeout(TUNNEL_REPORT_TIMEOUT, async {
+                states.wait_for(has_reported).await.is_ok()
+            })
+            .await;
+        }
         info!(cluster = %membership.cluster, node = %membership.node, "cluster created");
         Ok(Initialized { membership, worker_token: tokens.0, manager_token: tokens.1 })
     }
@@ -259,16 +271,14 @@ pub(super) fn tokens_of(cluster: &Cluster) -> (JoinToken, JoinToken) {
     (token(worker), token(manager))
 }
 
-/// Returns whether the kernel has WireGuard and the link is large enough for it. Userspace WireGuard is too slow for a default.
-async fn encrypts_by_default(data_path_addr: IpAddr) -> bool {
-    let checked = match has_kernel_wireguard().await {
-        Ok(true) => check_encryption(Some(data_path_addr)).await.map(|()| true),
-        other => other,
-    };
-    checked.unwrap_or_else(|error| {
-        warn!(error = full_chain(&error), "creating the cluster without encryption between nodes");
-        false
-    })
+/// Chooses address pools that the default networks of clouds, routers, Docker, Podman and Kubernetes leave free.
+fn with_default_pools(mut spec: ClusterSpecMessage) -> ClusterSpecMessage {
+    if !spec.default_addr_pools.iter().any(|pool| pool.contains('.')) {
+        spec.default_addr_pools.extend(["10.80.0.0/13", "10.72.0.0/13"].map(String::from));
+        // The ingress network has an address for each task of each service with a port or a route.
+        spec.default_addr_pool_mask_length.get_or_insert(22);
+    }
+    spec
 }
 
 #[cfg(test)]

@@ -193,7 +193,7 @@ impl Node {
         active.as_ref().is_some_and(|it| it.parts.managers.membership().following.has_outlived_manager)
     }
 
-    fn manager(&self) -> Option<Arc<Manager>> {
+    pub(super) fn manager(&self) -> Option<Arc<Manager>> {
         self.active().as_ref().and_then(|active| active.manager.clone())
     }
 

@@ -46,7 +46,7 @@ impl SourcesService {
             Ok(edit)
         };
         let Edit { source, mut changes } = decide(&state).map_err(of_source)?;
-        let stored = state.source(&stack).map(|source| source.variables.clone()).unwrap_or_default();
+
         let is_active = !source.is_suspended;
         let text = source.text.as_ref().filter(|_| is_active && source.repository.is_none());
         let mut response = if let Some(text) = request.text.as_ref().or(text) {
@@ -56,20 +56,27 @@ impl SourcesService {
                 changes.insert(0, format!("{} Compose file", if source.text.is_some() { '~' } else { '+' }));
             }
             let (variables, revision) = (source.variables.clone(), source.revision);
-            let deployed = self
-                .deploy_text(
-                    caller,
-                    TextDeployment {
-                        revision,
-                        resolves_tags,
-                        ..text_deployment(&request, text.clone(), variables)
-                    },
-                )
-                .await;
-            deployed.map_err(|status| Status::new(status.code(), stored.redact(status.message())))?
+            self.deploy_text(
+                caller,
+                TextDeployment {
+                    revision,
+                    resolves_tags,
+                    ..text_deployment(&request, text.clone(), variables)
+                },
+            )
+            .await?
         } else if !request.dry_run {
             let action = format!("the variables of stack {stack} ({})", changes.join(", "));
-            let view = self.change(author, &stack, action, |state| Ok(decide(state)?.source)).await?;
+            let view = self
+                .change(author, &stack, action, |state| {
+                    // The dashboard confirms what its preview has shown, also before the upgrade is final.
+                    sources::confirm_run(
+                        state,
+                        decide(state)?.source,
+                        request.is_confirmed && state.has_private_defaults(),
+                    )
+                })
+                .await?;
             let run = view.git.filter(|_| !state.backups().is_standby).map_or(0, |git| git.requested_run);
             EditStackResponse { run, ..Default::default() }
         } else if is_active && source.repository.is_some() {
@@ -83,12 +90,12 @@ impl SourcesService {
         if request.text.is_none() {
             response.warnings.extend(why_only_stored(&state, &stack, &source));
         }
-        let details = Some(stored.redact(&response.changes)).filter(|_| response.differs);
+        let details = Some(response.changes.clone()).filter(|_| response.differs);
         Ok(EditStackResponse {
             stack: stack.to_string(),
             differs: response.differs || !changes.is_empty(),
             changes: changes.into_iter().chain(details).collect::<Vec<_>>().join("\n"),
-            warnings: response.warnings.iter().map(|warning| stored.redact(warning)).collect(),
+
             ..response
         })
     }
@@ -121,7 +128,7 @@ impl SourcesService {
         if let Some(reason) = &checkout.head.rejection {
             return Err(would_fail(reason));
         }
-        let [mut stdout, mut stderr] = [(); 2].map(|()| OutputBuffer::new(source.variables.clone()));
+        let [mut stdout, mut stderr] = [(); 2].map(|()| OutputBuffer::default());
         let collect = |chunk| match chunk {
             BuildOutput::Stdout(bytes) => stdout.push(&bytes),
             BuildOutput::Stderr(bytes) => stderr.push(&bytes),
@@ -149,7 +156,16 @@ impl SourcesService {
 
 fn text_deployment(request: &EditStackRequest, text: String, variables: Variables) -> TextDeployment {
     let (stack, prune, dry_run) = (request.stack.clone(), request.prune, request.dry_run);
-    TextDeployment { stack, text, variables, revision: 0, prune, resolves_tags: true, dry_run }
+    TextDeployment {
+        stack,
+        text,
+        variables,
+        revision: 0,
+        prune,
+        resolves_tags: true,
+        dry_run,
+        is_confirmed: request.is_confirmed,
+    }
 }
 
 /// Returns the reason why a change of variables deploys nothing.

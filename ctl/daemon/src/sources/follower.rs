@@ -137,7 +137,7 @@ impl Follower {
         getrandom::fill(&mut token.0).expect("Linux always has randomness for a running process");
         let fetched = runs::fetched(&source, &head.known_hosts);
         let started = runs::start(fetched, &head.commit, &head.subject, token, Clock::wall());
-        let output = Arc::new(Mutex::new(OutputBuffer::new(source.variables.clone())));
+        let output = Arc::new(Mutex::new(OutputBuffer::default()));
         {
             let mut outputs = lock(&shared.outputs);
             outputs.retain(|_, output| output.strong_count() > 0);
@@ -184,7 +184,16 @@ impl Follower {
             );
         }
         let caller = Caller { kind: CallerKind::Person(proof), addr: None };
-        let collect = |(BuildOutput::Stdout(bytes) | BuildOutput::Stderr(bytes))| lock(output).push(&bytes);
+        // The release stores the run's own secrets, before any task has them.
+        let mut masked_for = None;
+        let collect = |(BuildOutput::Stdout(bytes) | BuildOutput::Stderr(bytes))| {
+            let (state, mut output) = (self.store.latest(), lock(output));
+            let release = state.source_of_run(token).and_then(|(_, source)| source.running()?.release);
+            if masked_for.replace(release) != Some(release) {
+                output.mask_secrets(&state, &self.stack);
+            }
+            output.push(&bytes);
+        };
         match timeout(RUN_TIMEOUT, checkout.run(&self.stack, source, deploy_args(run), caller, collect)).await
         {
             Ok(Ok(code)) => Some(code == 0),
@@ -247,5 +256,9 @@ fn deploy_args(Run { request, subject, .. }: &Run) -> Vec<String> {
     let overwrite = request.overwrites_project_files.then_some("--overwrite-project-files");
     let message = format!("--message={subject}");
     let args = ["deploy", "--rollback-on-failure", "--progress=plain", resolve, &message];
-    args.into_iter().chain(overwrite).map(str::to_owned).collect()
+    args.into_iter()
+        .chain(overwrite)
+        .chain(request.is_confirmed.then_some("--yes"))
+        .map(str::to_owned)
+        .collect()
 }

@@ -110,7 +110,9 @@ impl stack_sources_server::StackSources for SourcesService {
         let (author, request) = (author_of(&request)?, request.into_inner());
         let stack = stack_name(&self.state().await?, &request.stack)?;
         let decide = |state: &State| {
-            sources::sync(state, author.person.as_ref(), &stack, request.overwrite_project_files)
+            let source =
+                sources::sync(state, author.person.as_ref(), &stack, request.overwrite_project_files)?;
+            sources::confirm_run(state, source, request.is_confirmed)
         };
         self.change(&author, &stack, format!("stack {stack}"), decide).await.map(Response::new)
     }

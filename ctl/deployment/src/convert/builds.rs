@@ -1,6 +1,5 @@
 //! Converts the `build` section of a service to the input of a build.
 
-use super::image_source::is_same_image;
 use crate::{
     build_input::{BuildInput, DockerfileSource, SecretSource},
     parse::bytes,
@@ -61,7 +60,7 @@ pub fn input(
         );
     }
     check_contexts(service, build, project, report);
-    check_tags(build, project, report);
+    check_tags(build, report);
     let dockerfile = match (&build.dockerfile_inline, &build.dockerfile) {
         (Some(content), _) => DockerfileSource::Inline(content.value.clone()),
         (None, Some(path)) if Build::is_remote(&build.context) => {
@@ -88,16 +87,9 @@ pub fn input(
 
 /// Tags name a build only within the file. A tag on the manager would override the registry for every stack, even after a failed
 /// deployment.
-fn check_tags(build: &Build, project: &Project, report: &Report) {
+fn check_tags(build: &Build, report: &Report) {
     for tag in &build.tags {
-        let images = project.services.values().filter_map(|service| service.image.as_ref());
-        if report.read(tag, |tag| check_image_reference(tag).map(drop)).is_some()
-            && !images.clone().any(|image| is_same_image(image, tag))
-        {
-            let message =
-                "ignored: no service has this image, and a deployment creates no tags: use `shoal build -t`";
-            report.warn(&tag.place, &tag.path, message);
-        }
+        report.read(tag, |tag| check_image_reference(tag).map(drop));
     }
 }
 

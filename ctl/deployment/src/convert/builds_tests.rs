@@ -123,11 +123,11 @@ fn errors_in_a_build_do_not_block_a_service_that_has_an_image() {
 }
 
 #[test]
-fn unsupported_keys_warn() {
+fn only_a_second_platform_warns() {
     let file =
         "services: {web: {build: {cache_from: [a], sbom: true, platforms: [linux/amd64, linux/arm64]}}}";
     let (_, errors, warnings) = shop_of("f.yml", &[("f.yml", file)]);
-    assert_eq!((errors.len(), warnings.len()), (0, 3), "{warnings:?}");
+    assert_eq!((errors.len(), warnings.len()), (0, 1), "{warnings:?}");
     assert_eq!(input_of(&[("f.yml", file)]).0.options.platform, "");
 }
 

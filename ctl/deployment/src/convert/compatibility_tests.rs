@@ -41,24 +41,25 @@ fn lenient_forms_equal_their_strict_forms() {
             "volumes: [{type: volume, target: /a, volume: {labels: {shoal.anywhere: 'true'}}}]",
             0,
         ),
-        ("volumes: ['/a:/srv/', '/b:/srv']", "volumes: ['/b:/srv']", 1),
+        ("volumes: ['/a:/srv/', '/b:/srv']", "volumes: ['/b:/srv']", 0),
         ("ports: ['81:80', '81:80/tcp']", "ports: ['81:80']", 0),
         ("ports: ['9000-9005:90']", "ports: ['9000:90']", 0),
         ("ports: ['81-89:1', '81:2', '81-89:3']", "ports: ['82:1', '81:2', '83:3']", 0),
-        ("ports: ['0.0.0.0:81:80', '[::]:81:80', ':::81:80', 90, 90]", "ports: ['81:80', 90]", 0),
-        ("ports: ['127.0.0.1:81:80', '[::1]:81:80']", "ports: ['127.0.0.1:81:80']", 1),
+        (
+            "ports: ['0.0.0.0:81:80', '[::]:81:80', ':::81:80', 90, 90]",
+            "ports: [{target: 80, published: 81, x-allow: '0.0.0.0/0,::/0'}, 90]",
+            0,
+        ),
         ("ports: ['0:80', {target: 90, published: 0}]", "ports: [80, 90]", 0),
-        ("environment: {A: 'Hi {{ name }}'}", r#"environment: {A: 'Hi {{"{{"}} name }}'}"#, 1),
-        ("tmpfs: [/t, '/t:exec']", "tmpfs: '/t:exec'", 1),
-        ("volumes: ['/a:/b/../c:nocopy,other']", "volumes: ['/a:/c']", 2),
+        ("environment: {A: 'Hi {{ name }}'}", r#"environment: {A: 'Hi {{"{{"}} name }}'}"#, 0),
+        ("tmpfs: [/t, '/t:exec']", "tmpfs: '/t:exec'", 0),
         ("volumes: [{type: volume, source: '', target: /b}]", "volumes: [/b]", 0),
         ("labels: [''], logging: {options: {max-size: ''}}, mem_limit: -1", "logging: {}", 0),
         ("networks: {default: {aliases: ['', '*.example.com', tasks.a]}}", "", 2),
         ("stop_grace_period: 1w1d", "stop_grace_period: 192h", 0),
-        ("deploy: {mode: global, replicas: 1}", "deploy: {mode: global}", 1),
+        ("deploy: {mode: global, replicas: 1}", "deploy: {mode: global}", 0),
         ("deploy: {restart_policy: {condition: always}}", "deploy: {restart_policy: {condition: any}}", 0),
         ("deploy: {restart_policy: {condition: 'no'}}", "deploy: {restart_policy: {condition: none}}", 0),
-        ("tmpfs: '/t:noexec,rshared'", "tmpfs: /t", 1),
         ("entrypoint: [], command: [ls, -l]", "entrypoint: [ls, -l]", 0),
         ("entrypoint: '', command: ls", "entrypoint: [ls]", 0),
         ("entrypoint: [''], command: ls", "entrypoint: [ls]", 0),
@@ -203,13 +204,77 @@ fn an_awaited_service_without_a_restart_policy_runs_once() {
     for (keys, condition, expected) in [
         ("", "service_completed_successfully", Some(Condition::None)),
         ("restart: always", "service_completed_successfully", Some(Condition::Any)),
-        ("deploy: {mode: replicated-job}", "service_completed_successfully", None),
+        ("deploy: {mode: replicated-job}", "service_completed_successfully", Some(Condition::None)),
+        ("deploy: {mode: replicated-job, x-job-backoff-limit: 2}", "service_completed_successfully", None),
         ("", "service_started", None),
     ] {
         let web = format!("web: {{image: x, depends_on: {{init: {{condition: {condition}}}}}}}");
         let text = format!("services: {{init: {{image: x, {keys}}}, {web}}}");
         let mut spec = shop_of("f.yml", &[("f.yml", &text)]).0;
-        super::one_shot::disable_restarts(&mut spec, &loaded("f.yml", &[("f.yml", &text)]).0.project);
+        super::one_shot::set_restart_policies(&mut spec, &loaded("f.yml", &[("f.yml", &text)]).0.project);
         assert_eq!(first(&spec).task.unwrap().restart.map(|policy| policy.condition()), expected, "{text}");
+    }
+}
+
+#[test]
+fn only_a_service_that_is_no_server_is_complete_after_exit_code_0() {
+    for (keys, expected) in [
+        ("", Some(Condition::OnFailure)),
+        ("mem_limit: 1g", Some(Condition::OnFailure)),
+        ("deploy: {}", None),
+        ("ports: [80]", None),
+        ("expose: [80]", None),
+        ("x-routes: ['a.test:80']", None),
+        ("healthcheck: {test: 'true'}", None),
+    ] {
+        let text = format!("services: {{seed: {{image: x, {keys}}}}}");
+        let mut spec = shop_of("f.yml", &[("f.yml", &text)]).0;
+        super::one_shot::set_restart_policies(&mut spec, &loaded("f.yml", &[("f.yml", &text)]).0.project);
+        assert_eq!(first(&spec).task.unwrap().restart.map(|policy| policy.condition()), expected, "{text}");
+    }
+}
+
+#[test]
+fn a_file_keeps_the_meanings_that_compose_gives_it() {
+    let text = "name: shop
+services:
+  app:
+    image: x
+    container_name: vpn
+    profiles: ['', other]
+    hostname: ${COMPOSE_PROJECT_NAME}
+    ports: ['80:80', '0.0.0.0:53:53', '[::]:53:53']
+    secrets: [{source: key, mode: 0400}, {source: key, target: shared, mode: 0444}]
+    deploy: {resources: {reservations: {devices: [{driver: nvidia, count: -1, capabilities: [compute]}]}}}
+  client: {image: x, network_mode: 'container:vpn'}
+networks: {default: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}}
+secrets: {key: {external: true}}
+";
+    let spec = super::testing::shop(text);
+    let (app, client) = (first(&spec), spec.services[1].spec.clone().unwrap());
+    assert_eq!(client.task.unwrap().follows.unwrap().owner, "shop_app");
+    assert_eq!(Vec::from_iter(app.ports.iter().map(|it| it.host_ip.as_str())), ["127.0.0.1", ""]);
+    assert_eq!(app.labels["shoal.allow.53"], "0.0.0.0/0,::/0");
+    let task = app.task.unwrap();
+    assert_eq!(task.devices, ["nvidia.com/gpu=all"]);
+    let container = task.container.unwrap();
+    assert_eq!(container.hostname, "shop");
+    assert_eq!(Vec::from_iter(container.secrets.iter().map(|it| it.uid)), [u32::MAX, 0]);
+}
+
+#[test]
+fn what_cannot_be_honored_is_rejected() {
+    for keys in [
+        "ports: ['127.0.0.1:81:80', '[::1]:81:80']",
+        "ports: [{target: 80, x-allow: office}]",
+        "volumes: ['/a:/c:readonly']",
+        "volumes: ['/a:/c:nocopy']",
+        "tmpfs: '/t:rshared'",
+        "pull_policy: alwys",
+        "volumes_from: ['container:old']",
+        "volumes_from: [web]",
+    ] {
+        let text = format!("services: {{web: {{image: x, {keys}}}}}");
+        assert_eq!(shop_of("f.yml", &[("f.yml", &text)]).1.len(), 1, "{keys}");
     }
 }

@@ -2,11 +2,15 @@
 
 use super::{container_names, devices, one_shot, ports};
 use compose::model::Project;
-use proto::wire::{ServiceSpec, StackSpec};
+use proto::{
+    model::stack::KEEP_FILES_LABEL,
+    wire::{ServiceSpec, StackSpec, service_spec::Mode},
+};
 
 /// Applies them to a converted project. Ports from a range are those that the `deployed` services leave free.
 pub fn apply_compose_defaults(spec: &mut StackSpec, project: &Project, deployed: &[ServiceSpec]) {
-    one_shot::disable_restarts(spec, project);
+    one_shot::set_restart_policies(spec, project);
+    keep_files(spec, project);
     container_names::label(spec, project);
     devices::share(spec, project);
     ports::choose_free(spec, project, deployed);
@@ -15,6 +19,18 @@ pub fn apply_compose_defaults(spec: &mut StackSpec, project: &Project, deployed:
         .iter_mut()
         .filter(|network| network.driver == "bridge")
         .for_each(|network| network.driver.clear());
+}
+
+/// Compose's `restart` starts the same container again, with its files.
+fn keep_files(stack: &mut StackSpec, project: &Project) {
+    for service in
+        project.services.values().filter(|it| it.restart.as_ref().is_some_and(|policy| policy.value != "no"))
+    {
+        let spec = super::spec::spec_of(stack, &service.key)
+            .filter(|it| matches!(it.mode, Some(Mode::Replicated(_) | Mode::Global(_))));
+        spec.into_iter()
+            .for_each(|spec| _ = spec.labels.insert(KEEP_FILES_LABEL.to_owned(), "true".to_owned()));
+    }
 }
 
 #[cfg(test)]

@@ -93,7 +93,6 @@ fn environment(service: &Service, cx: &mut Converter) -> Vec<String> {
     for (_, text) in &mut sorted {
         // Compose has no templates, so the braces can be meant for the application.
         if Template::is_in(text) && text.parse::<Template>().is_err() {
-            cx.warn(text, "`{{` is passed literally, because the value is not a valid service template");
             text.value = Template::escape(text);
         }
     }
@@ -120,7 +119,11 @@ fn check_variable(variable: &str) -> Result<String, String> {
 /// Joins names and values for a field whose entries are `NAME=VALUE`.
 fn assignments(pairs: &[(String, At<String>)], cx: &Converter) -> Vec<At<String>> {
     for (_, value) in pairs.iter().filter(|(name, _)| name.contains('=')) {
-        cx.warn(value, "a name ends at `=`, so the rest becomes part of the value: move it there");
+        cx.report.error(
+            &value.place,
+            &value.path,
+            "a name ends at `=`, so the rest becomes part of the value: move it there",
+        );
     }
     pairs.iter().map(|(name, value)| value.with(format!("{name}={}", value.value))).collect()
 }

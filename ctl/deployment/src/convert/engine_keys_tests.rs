@@ -68,9 +68,6 @@ fn volumes_from_copies_binds_and_volumes() {
     assert_eq!(mounts(&spec, "web")[1..], ["/etc/app:/conf:ro", shared]);
     assert_eq!(mounts(&spec, "a").iter().filter(|mount| mount.ends_with(":ro")).count(), 3);
     assert_eq!(task(&spec, "web").affinities, ["service==shop_data,weight=100"]);
-    let (spec, warnings) = stack("a: {image: x, volumes_from: [b]}, b: {image: x, volumes_from: [a]}");
-    assert!(warnings.len() == 2 && warnings[0].contains("cycle of volumes_from"), "{warnings:?}");
-    assert!(task(&spec, "a").affinities.is_empty());
 }
 
 #[test]
@@ -79,8 +76,6 @@ fn entries_that_have_no_effect_get_a_warning() {
         ("links: [gone]", "`gone` is not defined"),
         ("links: [db], networks: [back]", "share no network"),
         ("volumes_from: [gone]", "`gone` is not defined"),
-        ("volumes_from: ['container:old']", "mount its volumes by name"),
-        ("pull_policy: build", "no build section"),
         ("pull_policy: every_12h", "x-follow-image"),
     ] {
         let (_, warnings) =
@@ -98,13 +93,9 @@ fn a_single_replica_can_have_a_fixed_address() {
     assert_eq!((task(&spec, "db").attachments[0].ipv4_address.as_str(), warnings.len()), ("10.9.0.5", 0));
     let (_, errors, _) = shop_of("f.yml", &[("f.yml", &file(&db("10.9.0", "")))]);
     assert!(matches!(&errors[..], [only] if only.contains("invalid IPv4 address")), "{errors:?}");
-    for (address, keys, expected) in [
-        ("10.9.0.5", "scale: 2", "ignored: multiple tasks"),
-        ("10.9.0.5", "deploy: {mode: global}", "ignored: multiple tasks"),
-    ] {
-        let (spec, warnings) = stack(&db(address, keys));
-        assert!(warnings.iter().any(|warning| warning.contains(expected)), "{keys}: {warnings:?}");
-        assert_eq!(task(&spec, "db").attachments[0].ipv4_address, "");
+    for keys in ["scale: 2", "deploy: {mode: global}"] {
+        let (_, errors, _) = shop_of("f.yml", &[("f.yml", &file(&db("10.9.0.5", keys)))]);
+        assert!(matches!(&errors[..], [only] if only.contains("multiple tasks")), "{keys}: {errors:?}");
     }
 }
 

@@ -10,11 +10,11 @@ pub(super) fn set(service: &Service, networks: &Networks, task: &mut TaskSpec, c
         let Some(address) = &attachment.ipv4_address else { continue };
         let name = networks.name(&attachment.network);
         match task.attachments.iter().position(|it| it.network == name) {
-            None => cx.warn(address, format!("ignored: {name} is not a cluster network")),
+            None => cx.reject(NETWORK, address, format!("{name} is not a cluster network: remove this key")),
             Some(_) if service.has_several_tasks() => {
-                let message = "ignored: multiple tasks would have the same address: use one replica without \
+                let message = "multiple tasks would have the same address: use one replica without \
                      autoscaling, or remove this key";
-                cx.warn(address, message);
+                cx.reject(NETWORK, address, message);
             }
             Some(index) => {
                 cx.record_key(NETWORK.child("ipv4_address"), &name, address);

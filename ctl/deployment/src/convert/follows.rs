@@ -9,15 +9,6 @@ pub(super) fn convert(service: &Service, stack: &str, cx: &mut Converter) -> Opt
     cx.record(FOLLOWS, owner);
     let mut on_owner = service.depends_on.iter().filter(|it| it.service.value == owner.value);
     let awaits_health = on_owner.any(|it| it.condition == Condition::Healthy);
-    let order = service.deploy.update_config.as_ref().and_then(|config| config.order.as_ref());
-    if let Some(order) = order.filter(|order| order.value == "start-first") {
-        cx.warn(
-            order,
-            format!(
-                "ignored: two tasks cannot share the namespaces of `{}`, so this one stops first",
-                owner.value
-            ),
-        );
-    }
+
     Some(Follows { owner: scoped(stack, owner), network: *network, pid: *pid, ipc: *ipc, awaits_health })
 }

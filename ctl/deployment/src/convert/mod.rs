@@ -36,6 +36,7 @@ mod routes;
 mod schedule;
 mod service;
 mod spec;
+pub mod substitutions;
 pub mod takeover;
 
 pub use compose_defaults::apply_compose_defaults;

@@ -4,6 +4,7 @@ use super::{
     converter::Converter,
     networks::DEFAULT,
     origins::StackOrigins,
+    ports::HOST_BINDING,
     spec::{NAMESPACE, name_of, scoped},
 };
 use crate::{
@@ -74,10 +75,12 @@ fn convert(keys: &Network, stack: &str, cx: &mut Converter) -> NetworkSpec {
             Ok(()) if key == "encrypted" => cx.record(field::OPT_ENCRYPTED, value),
             Ok(()) => cx.record(field::OPT_MTU, value),
             Err(error @ OptionError::Mtu(_)) => cx.reject(field::OPT_MTU, value, error),
-            Err(OptionError::Unknown(_)) => cx.warn(
-                value,
-                "ignored: the supported driver options are mtu, encrypted, parent and macvlan_mode",
-            ),
+            Err(OptionError::Unknown(_)) => match (key.trim_start_matches("com.docker.network.bridge."), value.as_str()) {
+                _ if key == HOST_BINDING => {}
+                ("enable_icc" | "enable_ip_masquerade", "true" | "1") => {}
+                ("name", _) => cx.warn(value, "ignored: the network has no interface on the host"),
+                _ => cx.reject(field::OPT, value, "remove this option: those supported are mtu, encrypted, parent, macvlan_mode and host_binding_ipv4"),
+            },
         }
     }
     cx.report_problems(model::NetworkSpec::try_from(spec.clone()).err());
@@ -98,12 +101,20 @@ fn pools(entries: &[Pool], cx: &mut Converter) -> Vec<IpamPool> {
         cx.record_key(field::GATEWAY, &gateway.to_string(), &gateway);
         cx.take(field::GATEWAY, &gateway, pools.set_gateway(gateway.value));
     }
-    for range in cx.entries(field::IP_RANGE, &values(|pool| &pool.ip_range), network::subnet) {
-        cx.record_key(field::IP_RANGE, &range.to_string(), &range);
-        cx.take(field::IP_RANGE, &range, pools.set_range(range.value));
+    let ranges = cx.entries(field::IP_RANGE, &values(|pool| &pool.ip_range), network::subnet);
+    for range in &ranges {
+        cx.record_key(field::IP_RANGE, &range.to_string(), range);
+        cx.take(field::IP_RANGE, range, pools.set_range(range.value));
     }
     for (_, address) in entries.iter().flat_map(|pool| &pool.aux_addresses) {
-        cx.warn(address, "ignored: use ip_range to keep addresses from being allocated");
+        let Some(parsed) = cx.report.read(address, |text| network::address(text)) else { continue };
+        if ranges.is_empty() || ranges.iter().any(|range| range.contains(&parsed)) {
+            cx.reject(
+                field::IP_RANGE,
+                address,
+                "a task could get this address: set an ip_range that excludes it",
+            );
+        }
     }
     pools.finish()
 }

@@ -1,26 +1,35 @@
-//! Services that run once, because another one waits for them to complete.
+//! The restart policy of a service whose file has none: Swarm's restarts a task after every exit, and Compose's after none.
 
-use super::spec::scoped;
+use super::spec::spec_of;
 use crate::spec::task::RestartChanges;
 use compose::model::{self, Project, Service};
-use proto::wire::{StackSpec, restart_policy::Condition, service_spec::Mode};
+use proto::wire::{StackSpec, restart_policy::Condition};
 
-/// Gives the awaited services without a restart policy Compose's default, `no`, instead of Swarm's.
-pub fn disable_restarts(stack: &mut StackSpec, project: &Project) {
-    let awaited = project.services.values().filter(|service| is_awaited(service, project));
-    let names: Vec<String> = awaited.map(|service| scoped(&stack.name, &service.key)).collect();
-    for spec in stack.services.iter_mut().filter_map(|service| service.spec.as_mut()) {
-        let is_job = matches!(spec.mode, Some(Mode::ReplicatedJob(_) | Mode::GlobalJob(_)));
-        let policy = &mut spec.task.get_or_insert_default().restart;
-        if names.contains(&spec.name) && policy.is_none() && !is_job && spec.autoscale.is_none() {
-            RestartChanges { condition: Some(Condition::None), ..Default::default() }.apply(policy);
+/// Never retries a step, and does not repeat what has succeeded unless it looks like a server.
+pub fn set_restart_policies(stack: &mut StackSpec, project: &Project) {
+    for service in project.services.values() {
+        let Some(condition) = condition(service, project) else { continue };
+        let task = spec_of(stack, &service.key).and_then(|spec| spec.task.as_mut());
+        if let Some(task) = task.filter(|task| task.restart.is_none()) {
+            RestartChanges { condition: Some(condition), ..Default::default() }.apply(&mut task.restart);
         }
     }
 }
 
-fn is_awaited(service: &Service, project: &Project) -> bool {
-    let mut dependencies = project.services.values().flat_map(|other| &other.depends_on);
-    dependencies.any(|it| {
-        it.service.value == service.key.value && it.condition == model::Condition::CompletedSuccessfully
-    })
+fn condition(service: &Service, project: &Project) -> Option<Condition> {
+    let dependencies = project.services.values().flat_map(|other| &other.depends_on);
+    let dependents = Vec::from_iter(dependencies.filter(|it| it.service.value == service.key.value));
+    let deploy = &service.deploy;
+    if dependents.iter().any(|it| it.condition == model::Condition::CompletedSuccessfully) {
+        let has_own_rule =
+            deploy.autoscale.is_some() || deploy.schedule.is_some() || deploy.job_backoff_limit.is_some();
+        return (!has_own_rule).then_some(Condition::None);
+    }
+    let serves = !(service.ports.is_empty() && service.expose.is_empty() && service.routes.is_empty());
+    let is_server = serves
+        || service.has_deploy
+        || service.healthcheck.is_some()
+        || service.follows.is_some()
+        || !dependents.is_empty();
+    (!is_server).then_some(Condition::OnFailure)
 }

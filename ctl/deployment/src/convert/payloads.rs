@@ -174,8 +174,12 @@ fn mounted_file(
 ) -> Option<At<wire::PayloadUse>> {
     let FileReference { source, target, uid, gid, mode } = reference;
     let target = target.as_ref().unwrap_or(source);
-    let [uid, gid] = [("uid", uid), ("gid", gid)]
-        .map(|(key, id)| id.as_ref().map_or(Some(0), |id| cx.take(field, id, payload_use::owner(key, id))));
+    let is_restricted =
+        uid.is_none() && gid.is_none() && mode.as_ref().is_some_and(|mode| mode.value & 0o004 == 0);
+    let default = if is_restricted { proto::model::PayloadUse::CONTAINER_USER } else { 0 };
+    let [uid, gid] = [("uid", uid), ("gid", gid)].map(|(key, id)| {
+        id.as_ref().map_or(Some(default), |id| cx.take(field, id, payload_use::owner(key, id)))
+    });
     if target.is_empty() {
         cx.reject(field, target, "the value is empty: set one, or remove the key");
         return None;

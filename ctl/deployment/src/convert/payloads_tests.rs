@@ -129,8 +129,10 @@ configs: {site.conf: {name: own-name, content: x}}
         used("shop_key", "tls/own.pem", 101, 102, Some(0o440)),
     ];
     assert_eq!(container.secrets, secrets);
-    let configs =
-        [used("own-name", "site.conf", 0, 0, None), used("own-name", "/etc/a,b", 0, 0, Some(0o400))];
+    let configs = [
+        used("own-name", "site.conf", 0, 0, None),
+        used("own-name", "/etc/a,b", u32::MAX, u32::MAX, Some(0o400)),
+    ];
     assert_eq!(container.configs, configs);
 }
 

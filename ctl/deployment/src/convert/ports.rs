@@ -9,11 +9,15 @@ use compose::{
 };
 use docker_core::words;
 use proto::{
-    model::{HostIp, field_path::PUBLISH},
+    model::{
+        HostIp,
+        field_path::PUBLISH,
+        port_access::{ALLOW_LABEL, EVERYONE, parse_list},
+    },
     wire::{PublishedPort, ServiceSpec, StackSpec},
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     ops::RangeInclusive,
 };
 
@@ -56,7 +60,15 @@ impl<'a> ChosenPorts<'a> {
     }
 
     /// Returns the ports of a service. A port has one host address, so entries that differ only in their address are merged.
-    pub(super) fn publish(&self, service: &Service, cx: &mut Converter) -> Vec<PublishedPort> {
+    /// Their allow lists are added to the service's `labels`.
+    pub(super) fn publish(
+        &self,
+        service: &Service,
+        project: &Project,
+        labels: &mut HashMap<String, String>,
+        cx: &mut Converter,
+    ) -> Vec<PublishedPort> {
+        let mut public = Vec::new();
         let text = |value: &Option<At<String>>| value.as_deref().cloned().unwrap_or_default();
         let mut entries: Vec<Port> = Vec::new();
         let mut positions = BTreeMap::new();
@@ -65,6 +77,20 @@ impl<'a> ChosenPorts<'a> {
                 port.published = Some(port.at.with(chosen.to_string()));
             }
             port.published.take_if(|published| published.value == "0");
+            port.host_ip =
+                port.host_ip.filter(|it| !it.is_empty()).or_else(|| default_host_ip(service, project));
+            if let Some(list) =
+                port.allow.as_ref().filter(|list| cx.report.read(list, |text| parse_list(text)).is_some())
+            {
+                let earlier = labels.insert(allow_label(&port), list.value.clone());
+                if earlier.is_some_and(|earlier| earlier != list.value) {
+                    cx.reject(
+                        PUBLISH,
+                        list,
+                        "the same target has another allow list: give all its entries one list",
+                    );
+                }
+            }
             let key =
                 [port.target.value.clone(), text(&port.published), text(&port.protocol), text(&port.mode)];
             let position = *positions.entry(key).or_insert(entries.len());
@@ -74,20 +100,48 @@ impl<'a> ChosenPorts<'a> {
             };
             match (text(&first.host_ip).as_str(), text(&port.host_ip).as_str()) {
                 (first, address) if first == address => {}
-                ("", _) | (_, "") | ("0.0.0.0", "::") | ("::", "0.0.0.0") => first.host_ip = None,
-                _ => cx.warn(
+                ("", _) | (_, "") => first.host_ip = None,
+                ("0.0.0.0", "::") | ("::", "0.0.0.0") => {
+                    first.host_ip = None;
+                    public.push(allow_label(first));
+                }
+                _ => cx.reject(
+                    PUBLISH,
                     &port.at,
-                    "ignored: a port can have only one host address; use a subnet, or omit the address",
+                    "a port can have only one host address: use a subnet, or omit the address",
                 ),
             }
         }
+        public.into_iter().for_each(|label| _ = labels.entry(label).or_insert_with(|| EVERYONE.to_owned()));
         let ports = entries.into_iter().filter_map(|port| convert(port, cx)).collect();
         cx.list(PUBLISH, ports)
     }
 }
 
+/// The option of a network that gives the ports of its services a host address.
+pub(super) const HOST_BINDING: &str = "com.docker.network.bridge.host_binding_ipv4";
+
+fn default_host_ip(service: &Service, project: &Project) -> Option<At<String>> {
+    let implied =
+        (service.networks.is_empty() && service.network_mode.is_none()).then_some(super::networks::DEFAULT);
+    let networks = service
+        .networks
+        .iter()
+        .map(|it| it.network.as_str())
+        .chain(implied)
+        .filter_map(|key| project.networks.get(key));
+    networks
+        .flat_map(|it| &it.driver_opts)
+        .find(|(key, _)| key == HOST_BINDING)
+        .map(|(_, address)| address.clone())
+}
+
+fn allow_label(port: &Port) -> String {
+    format!("{ALLOW_LABEL}{}", port.target.value)
+}
+
 fn convert(port: Port, cx: &mut Converter) -> Option<At<PublishedPort>> {
-    let Port { at, target, published, protocol, mode, host_ip } = port;
+    let Port { at, target, published, protocol, mode, host_ip, .. } = port;
     // The short syntax has no keys for its parts.
     let part = |text: At<String>| if text.place == at.place { at.with(text.value) } else { text };
     let [published, protocol, mode, host_ip] =

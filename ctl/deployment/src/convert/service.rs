@@ -61,6 +61,7 @@ pub fn service_spec(
     labels.extend(service.step_of.iter().map(|it| (PRE_START_LABEL.to_owned(), scoped(stack, &it.service))));
     labels.extend(routes::exposed_ports_label(service));
     schedule::check_labels(deploy, &labels, cx);
+    let ports = ports.publish(service, project, &mut labels, cx);
     let endpoint_mode = cx.parse(field::ENDPOINT_MODE, &deploy.endpoint_mode, choice::endpoint_mode);
     let min_available = cx.parse(field::MIN_AVAILABLE, &deploy.min_available, str::parse::<MinAvailable>);
     let mut spec = wire::ServiceSpec {
@@ -68,7 +69,7 @@ pub fn service_spec(
         labels,
         mode: Some(mode(deploy, cx)),
         task: Some(task),
-        ports: ports.publish(service, cx),
+        ports,
         update: deploy.update_config.as_ref().and_then(|config| rollout::update(config, cx)),
         rollback: deploy.rollback_config.as_ref().and_then(|config| rollout::rollback(config, cx)),
         endpoint_mode: endpoint_mode.unwrap_or_default().into(),
@@ -102,12 +103,7 @@ pub fn service_spec(
     if service.clears_entrypoint {
         entrypoint::clear(spec.task.get_or_insert_default().container.get_or_insert_default());
     }
-    // A follower does restart with its owner.
-    let owner = service.follows.as_ref().map(|follows| &follows.owner.value);
-    for dependency in service.depends_on.iter().filter(|it| it.restart && Some(&it.service.value) != owner) {
-        let message = "restart is ignored: updating the dependency does not restart this service";
-        cx.warn(&dependency.service, message);
-    }
+
     Some(spec)
 }
 
@@ -137,9 +133,7 @@ fn mode(deploy: &Deploy, cx: &mut Converter) -> Mode {
         match &mut mode {
             Mode::Replicated(replicated) => replicated.replicas = replicas.value,
             Mode::ReplicatedJob(job) => job.total = replicas.value,
-            Mode::Global(_) | Mode::GlobalJob(_) => {
-                cx.warn(replicas, "ignored: a global service runs one task per node")
-            }
+            Mode::Global(_) | Mode::GlobalJob(_) => {}
         }
     }
     mode

@@ -82,6 +82,7 @@ fn convert(project: &Project, stack: &str, origins: &mut StackOrigins, report: &
         services: project.services.values().filter_map(stack_service).collect(),
         networks: network_specs(project, stack, origins, report),
         payloads: payload_specs(project, stack, origins, report),
+        variables: None,
     }
 }
 
@@ -89,6 +90,8 @@ fn dependencies(service: &Service, project: &Project, stack: &str) -> Vec<wire::
     let there = service.depends_on.iter().filter(|one| project.services.contains_key(&one.service.value));
     let dependency = |one: &compose::model::Dependency| wire::StackDependency {
         service: scoped(stack, &one.service),
+        // A follower restarts with its owner anyway.
+        restart: one.restart && service.follows.as_ref().is_none_or(|it| it.owner.value != one.service.value),
         condition: match one.condition {
             Condition::Started => stack_dependency::Condition::Started,
             Condition::Healthy => stack_dependency::Condition::Healthy,

@@ -167,6 +167,7 @@ fn dependencies_are_named_in_full() {
         "services: {web: {image: x, depends_on: {db: {condition: service_healthy}, gone: {condition: service_started, required: false}}}, db: {image: x}}",
     );
     let dependency = wire::StackDependency {
+        restart: false,
         service: "shop_db".into(),
         condition: wire::stack_dependency::Condition::Healthy.into(),
     };

@@ -57,7 +57,11 @@ mod tests {
     fn only_changed_dependencies_are_waited_for() {
         let service = |name: &str, dependency: &str, condition: Condition| StackService {
             spec: Some(ServiceSpec { name: name.into(), ..Default::default() }),
-            depends_on: vec![StackDependency { service: dependency.into(), condition: condition.into() }],
+            depends_on: vec![StackDependency {
+                restart: false,
+                service: dependency.into(),
+                condition: condition.into(),
+            }],
             ..Default::default()
         };
         let services = vec![

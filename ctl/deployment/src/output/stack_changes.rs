@@ -2,6 +2,7 @@
 
 use docker_core::service;
 use health::quote;
+use proto::hidden_values;
 use proto::wire::{
     PlannedTask, ServiceSpec, StackChange,
     stack_change::{Action, Kind},
@@ -32,6 +33,7 @@ pub fn differ(changes: &[StackChange]) -> bool {
 pub fn planned(
     changes: &[StackChange],
     hostnames: &BTreeMap<String, String>,
+    show_values: bool,
 ) -> Result<String, serde_json::Error> {
     let mut text = String::new();
     for change in changes {
@@ -44,7 +46,7 @@ pub fn planned(
         let _ = writeln!(text, "{sign} {} {}{}", kind(change), change.name, payload_words(change));
         // A new service has the fields that its file says.
         if change.action() == Action::Update {
-            for line in spec_diff(change.before.as_ref(), change.after.as_ref())? {
+            for line in spec_diff(change.before.as_ref(), change.after.as_ref(), show_values)? {
                 let _ = writeln!(text, "    {line}");
             }
         }
@@ -58,19 +60,35 @@ pub fn planned(
     Ok(text)
 }
 
-/// Returns a line for each field that differs between two specs.
+/// Returns a line for each field that differs between two specs. The values of variables are hidden unless `show_values` is set.
 pub fn spec_diff(
     before: Option<&ServiceSpec>,
     after: Option<&ServiceSpec>,
+    show_values: bool,
 ) -> Result<Vec<String>, serde_json::Error> {
-    let fields = |spec: Option<&ServiceSpec>| -> Result<BTreeMap<String, String>, serde_json::Error> {
+    let substituted =
+        Vec::from_iter(before.into_iter().chain(after).map(hidden_values::substituted)).join(" ");
+    let fields = |spec: Option<&ServiceSpec>,
+                  show_values: bool|
+     -> Result<BTreeMap<String, String>, serde_json::Error> {
         let mut fields = BTreeMap::new();
-        if let Some(spec) = spec {
-            flatten(&serde_json::to_value(service::spec(spec.clone()))?, String::new(), &mut fields);
+        if let Some(mut spec) = spec.cloned() {
+            if !show_values {
+                hidden_values::hide(&mut spec, &substituted);
+            }
+            // Docker's form has no such field.
+            let filtered = spec.ports.iter().enumerate().filter(|(_, port)| port.is_filtered);
+            fields.extend(
+                filtered
+                    .map(|(index, _)| (format!("EndpointSpec.Ports[{index}].Filtered"), "true".to_owned())),
+            );
+            flatten(&serde_json::to_value(service::spec(spec))?, String::new(), &mut fields);
         }
         Ok(fields)
     };
-    Ok(differences(&fields(before)?, &fields(after)?))
+    let (old, new) = (fields(before, true)?, fields(after, true)?);
+    let differs = |key: &String| old.get(key) != new.get(key);
+    Ok(differences(&fields(before, show_values)?, &fields(after, show_values)?, differs))
 }
 
 fn kind(change: &StackChange) -> &'static str {
@@ -135,10 +153,15 @@ fn flatten(value: &Value, path: String, fields: &mut BTreeMap<String, String>) {
     }
 }
 
-fn differences(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<String> {
+fn differences(
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+    differs: impl Fn(&String) -> bool,
+) -> Vec<String> {
     let keys: std::collections::BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     let line = |key: &&String| match (before.get(*key), after.get(*key)) {
-        (Some(old), Some(new)) if old == new => None,
+        _ if !differs(key) => None,
+        (Some(old), Some(new)) if old == new => Some(format!("~ {key}: {new}")),
         (Some(old), Some(new)) => Some(format!("~ {key}: {old} -> {new}")),
         (Some(old), None) => Some(format!("- {key}: {old}")),
         (None, Some(new)) => Some(format!("+ {key}: {new}")),
@@ -202,7 +225,7 @@ mod tests {
     2. start shop_web.2 on no node yet (no suitable node)
 - service shop_db
 ";
-        assert_eq!(planned(&changes, &hostnames).unwrap(), expected);
+        assert_eq!(planned(&changes, &hostnames, true).unwrap(), expected);
         assert_eq!(
             done(&changes),
             [
@@ -214,6 +237,6 @@ mod tests {
             ]
         );
         assert!(differ(&changes) && !differ(&changes[4..5]));
-        assert_eq!(planned(&changes[4..5], &hostnames).unwrap(), "nothing would change\n");
+        assert_eq!(planned(&changes[4..5], &hostnames, true).unwrap(), "nothing would change\n");
     }
 }

@@ -83,6 +83,7 @@ fn short(text: &str) -> Result<Vec<PublishedPort>, PublishError> {
     }
     let first = published.map(|published| *published.start());
     let pair = |(nth, target): (usize, u32)| PublishedPort {
+        is_filtered: false,
         protocol: protocol.into(),
         published: first.map_or(0, |first| first + nth as u32),
         target,

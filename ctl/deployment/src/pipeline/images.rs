@@ -1,9 +1,9 @@
 //! The images of a stack's services, pinned to what their names stand for.
 
-use super::{image_ports, moved_tags};
+use super::{Options, image_ports};
 use crate::{
     convert::{pre_start, scoped},
-    error::DeployError,
+    error::{ComposeErrors, DeployError},
     frontend::Frontend,
     parse::choice::ResolveImage,
     project::LoadedProject,
@@ -16,7 +16,7 @@ use proto::{
     client::Client,
     convert::{registry_of, split_tag},
     image_reference::CLUSTER_REGISTRY,
-    model::TagRange,
+    model::{TagRange, known_stores::KnownStore},
     wire::{
         InspectImageRequest, ListServicesRequest, RegistryLogin, ResolveImageResponse, Service, ServiceSpec,
         StackSpec,
@@ -33,6 +33,8 @@ pub struct Pinned {
     pub republished: BTreeSet<String>,
     /// The warnings about images.
     pub warnings: Vec<String>,
+    /// The notes about databases whose tags have moved.
+    pub notes: Vec<String>,
 }
 
 /// Pins images to digests. A service with an unchanged image keeps its digest
@@ -42,10 +44,11 @@ pub async fn pin(
     client: &Client,
     read: &LoadedProject,
     spec: &mut StackSpec,
-    when: ResolveImage,
+    options: &Options,
     logins: &HashMap<String, RegistryLogin>,
     built: BTreeSet<String>,
 ) -> Result<Pinned, DeployError> {
+    let when = options.resolve_image;
     let listed = client.control().list_services(ListServicesRequest {}).await?;
     let by_name = |service: Service| Some((service.spec.as_ref()?.name.clone(), service));
     let present = listed.into_inner().services.into_iter().filter_map(by_name).collect();
@@ -69,9 +72,18 @@ pub async fn pin(
             answers.insert(image.to_owned(), in_cluster(client, image).await);
         }
     }
+    let notes = if options.update_databases { Vec::new() } else { choice.keep_databases(spec, &mut answers) };
     let report = Report::default();
     for service in spec.services.iter().filter_map(|service| service.spec.as_ref()) {
         let image = image_of(service);
+        if let Some(policy) = choice.policies.get(&service.name).filter(|it| it.value == PullPolicy::Always)
+            && choice.kept_digest_warning(service, &answers).is_some()
+        {
+            let message = format!(
+                "image {image} cannot be resolved in its registry: try again, or pass --resolve-image never"
+            );
+            return Err(ComposeErrors(vec![read.report.finding(&policy.place, &policy.path, message)]).into());
+        }
         if choice.needs_local_image(service, &answers)
             && !is_on_node(client, image).await
             && let Some(policy) = choice.policies.get(&service.name)
@@ -100,6 +112,7 @@ pub async fn pin(
         services: choice.present.into_values().filter_map(|service| service.spec).collect(),
         republished: republished.map(|(image, _)| image).collect(),
         warnings,
+        notes,
     })
 }
 
@@ -277,6 +290,42 @@ impl Choice {
         })
     }
 
+    /// Replaces the answer for the moved tag of a known database with the digest that the stack runs. Returns a note for each.
+    fn keep_databases(
+        &self,
+        stack: &StackSpec,
+        answers: &mut BTreeMap<String, ResolveImageResponse>,
+    ) -> Vec<String> {
+        let mut notes = Vec::new();
+        // An image in the cluster changes only when a user replaces it.
+        for (image, found) in answers
+            .iter_mut()
+            .filter(|(image, it)| KnownStore::of_image(image).is_some() && !is_in_cluster(it))
+        {
+            let specs = || {
+                stack.services.iter().filter_map(|it| it.spec.as_ref()).filter(|spec| image_of(spec) == image)
+            };
+            let follows = specs()
+                .any(|spec| self.policy(spec) == Some(PullPolicy::Always) || spec.image_updates.is_some());
+            // One that was deployed without a digest keeps its tag.
+            let deployed = |spec: &ServiceSpec| self.present.get(&spec.name)?.spec.as_ref();
+            let unpinned = || {
+                specs()
+                    .filter_map(deployed)
+                    .find(|it| image_of(it) == image && found.has_moved == Some(true))
+                    .map(as_it_is)
+            };
+            let kept = specs().find_map(|spec| self.before(spec)).or_else(unpinned);
+            if let Some(kept) =
+                kept.filter(|it| !follows && found.reference.contains('@') && it.reference != found.reference)
+            {
+                notes.push(format!("tag {image} has moved, and its services keep their image: to update them, pass --update-databases"));
+                *found = ResolveImageResponse { has_moved: Some(false), ..kept };
+            }
+        }
+        notes
+    }
+
     /// Pins the images of all services; gives what is to be warned of.
     fn apply(
         &self,
@@ -301,14 +350,7 @@ impl Choice {
                 continue;
             };
             apply(&resolved, spec);
-            // An image in the cluster changes only when a user replaces it.
-            let is_asked_for = is_in_cluster(&resolved) || self.policy(spec) == Some(PullPolicy::Always);
-            if !is_asked_for
-                && let Some(deployed) = self.present.get(&spec.name).and_then(|it| it.spec.as_ref())
-                && let Some(warning) = moved_tags::warning(&image, deployed, spec)
-            {
-                warnings.insert(warning.clone(), ResolveImageResponse { warning, ..Default::default() });
-            }
+
             if !resolved.warning.is_empty() {
                 warnings.insert(resolved.warning.clone(), resolved);
             }
@@ -424,6 +466,31 @@ mod tests {
             assert_eq!(choice.kept_tags_warning(&stack, &answers).is_some(), warns, "{answers:?}");
             choice.apply(&mut stack, &answers);
             assert_eq!(image_of(stack.services[0].spec.as_ref().unwrap()), expected, "{answers:?}");
+        }
+    }
+
+    #[test]
+    fn a_database_keeps_its_digest_with_all_services_of_its_image() {
+        for (image, expected) in [("postgres:16", "a"), ("app:16", "b")] {
+            let db =
+                Service { spec: Some(service("db", &format!("{image}@sha256:a"))), ..Default::default() };
+            let (built, policies) = Default::default();
+            let choice = Choice {
+                present: [("db".to_owned(), db)].into(),
+                when: ResolveImage::Always,
+                built,
+                policies,
+            };
+            let member =
+                |name| proto::wire::StackService { spec: Some(service(name, image)), ..Default::default() };
+            let mut stack = StackSpec { services: ["db", "dump"].map(member).into(), ..Default::default() };
+            let moved = ResolveImageResponse { reference: format!("{image}@sha256:b"), ..Default::default() };
+            let mut answers = [(image.to_owned(), moved)].into();
+            assert_eq!(choice.keep_databases(&stack, &mut answers).len(), usize::from(expected == "a"));
+            choice.apply(&mut stack, &answers);
+            for spec in stack.services.iter().flat_map(|it| &it.spec) {
+                assert_eq!(image_of(spec), format!("{image}@sha256:{expected}"));
+            }
         }
     }
 

@@ -7,7 +7,7 @@ mod builds;
 mod image_ports;
 mod images;
 mod left_over;
-mod moved_tags;
+
 mod networks;
 mod outcome;
 mod project_files;
@@ -44,6 +44,10 @@ pub struct Options {
     pub overwrite_project_files: bool,
     /// Whether anonymous volumes start empty.
     pub renew_anonymous_volumes: bool,
+    /// Whether known databases follow their tags.
+    pub update_databases: bool,
+    /// Whether a diff has the values of variables.
+    pub show_values: bool,
 }
 
 impl Options {
@@ -57,6 +61,8 @@ impl Options {
             project_files_limit: 0,
             overwrite_project_files: false,
             renew_anonymous_volumes: false,
+            update_databases: false,
+            show_values: false,
         }
     }
 }
@@ -102,13 +108,13 @@ impl<'a> Deployment<'a> {
 
     /// Sends the request.
     pub async fn apply(self) -> Result<Outcome, DeployError> {
-        let Self { client, project, request, pinned, .. } = self;
+        let Self { client, project, request, pinned, options, .. } = self;
         let (is_dry_run, prunes) = (request.dry_run, request.prune);
         let applied =
             client.control().apply_stack(request).await.map_err(|status| project.rejection(status))?;
         let applied = outcome::with_new_specs(applied.into_inner());
         let changes = match is_dry_run {
-            true => outcome::diff(client, &applied).await?,
+            true => outcome::diff(client, &applied, options.show_values).await?,
             false => stack_changes::done(&applied.changes).into_iter().map(|line| line + "\n").collect(),
         };
         let mut notices = outcome::notices(&applied, &pinned);
@@ -186,8 +192,8 @@ impl<'a> Deployment<'a> {
 
     async fn pin_images(&mut self) -> Result<(), DeployError> {
         let (spec, logins) = (self.request.spec.get_or_insert_default(), &self.request.registry_logins);
-        let (when, built) = (self.options.resolve_image, mem::take(&mut self.built));
-        self.pinned = images::pin(self.client, self.project, spec, when, logins, built).await?;
+        let built = mem::take(&mut self.built);
+        self.pinned = images::pin(self.client, self.project, spec, self.options, logins, built).await?;
         self.pinned.warnings.drain(..).for_each(|warning| self.output.warn(warning));
         Ok(())
     }

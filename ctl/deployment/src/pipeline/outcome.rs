@@ -4,7 +4,7 @@ use super::{anonymous_volumes, images::Pinned};
 use crate::{
     error::DeployError,
     frontend::Notice,
-    output::{release_order, stack_changes, start_first},
+    output::{ports, release_order, stack_changes, start_first},
     resolve,
 };
 use docker_core::node::hostname;
@@ -25,10 +25,14 @@ pub struct Outcome {
 }
 
 /// Formats the response to a dry run.
-pub(super) async fn diff(client: &Client, applied: &ApplyStackResponse) -> Result<String, DeployError> {
+pub(super) async fn diff(
+    client: &Client,
+    applied: &ApplyStackResponse,
+    show_values: bool,
+) -> Result<String, DeployError> {
     let nodes = client.control().list_nodes(ListNodesRequest {}).await?.into_inner().nodes;
     let named = |node: &Node| (node.id.clone(), hostname(node).to_owned());
-    let mut text = stack_changes::planned(&applied.changes, &nodes.iter().map(named).collect())?;
+    let mut text = stack_changes::planned(&applied.changes, &nodes.iter().map(named).collect(), show_values)?;
     let spec = applied.stack.as_ref().and_then(|stack| stack.spec.as_ref());
     let order = spec.map(|spec| release_order::lines(spec, &applied.changes)).unwrap_or_default();
     if !order.is_empty() {
@@ -41,6 +45,13 @@ pub(super) async fn diff(client: &Client, applied: &ApplyStackResponse) -> Resul
 pub(super) fn notices(applied: &ApplyStackResponse, pinned: &Pinned) -> Vec<Notice> {
     let mut notices: Vec<Notice> = applied.services.iter().filter_map(start_first::notice).collect();
     notices.extend(data_warnings(applied));
+    notices.extend(pinned.notes.iter().cloned().map(Notice::Note));
+    let changed = applied
+        .changes
+        .iter()
+        .filter(|it| it.before != it.after)
+        .filter_map(|it| Some((it.before.as_ref(), it.after.as_ref()?)));
+    notices.extend(ports::notes(changed, &applied.services).into_iter().map(Notice::Note));
     notices.extend(anonymous_volumes::notices(applied, &pinned.services));
     for before in pinned.services.iter().filter(|spec| pinned.republished.contains(resolve::image_of(spec))) {
         let after = applied
@@ -60,11 +71,12 @@ pub fn data_warnings(applied: &ApplyStackResponse) -> impl Iterator<Item = Notic
 /// Gives the services whose updates wait their new specs, which notices and URLs are about.
 pub(super) fn with_new_specs(mut applied: ApplyStackResponse) -> ApplyStackResponse {
     let entries = applied.release.as_ref().map(|release| release.services.as_slice()).unwrap_or_default();
-    for spec in applied.services.iter_mut().filter_map(|service| service.spec.as_mut()) {
+    for service in &mut applied.services {
+        let Some(spec) = &mut service.spec else { continue };
         let waits = entries.iter().any(|it| it.name == spec.name && !it.waiting_for.is_empty());
         let change = applied.changes.iter().find(|it| it.kind() == Kind::Service && it.name == spec.name);
         if waits && let Some(after) = change.and_then(|change| change.after.as_ref()) {
-            spec.clone_from(after);
+            service.previous_spec = Some(std::mem::replace(spec, after.clone()));
         }
     }
     applied

@@ -115,12 +115,14 @@ impl LoadedProject {
             if matches!(self.origin, Origin::Pasted(_)) { pasted::reject_file } else { content::read_file };
         let read =
             |spec: &StackSpec| convert::contents(project, &spec.payloads, values, &read_file, &self.report);
-        let (spec, contents) = self.checked(output, read)?;
+        let (mut spec, contents) = self.checked(output, read)?;
+        convert::substitutions::record(&mut spec, project, &self.report);
         let implicit_volumes = convert::implicit_volumes(project, &self.stack);
         let request = ApplyStackRequest {
             spec: Some(spec),
             prune,
             dry_run,
+            is_confirmed: dry_run,
             contents,
             release: Some(Default::default()),
             implicit_volumes,
@@ -135,6 +137,7 @@ impl LoadedProject {
 
     /// Validates the project, without reading the files of its secrets and configs.
     pub fn check(&self, output: &dyn Output) -> Result<(), DeployError> {
+        self.report.unset_variables().iter().for_each(|unset| output.warn(unset.to_string()));
         self.checked(output, |_| Vec::new()).map(drop)
     }
 

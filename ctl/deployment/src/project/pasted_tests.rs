@@ -68,7 +68,8 @@ fn the_environment_of_the_process_is_not_visible() {
         assert_eq!(environment(request), ["B=${PATH}"]);
         assert!(warnings.contains("PATH is omitted"), "{warnings}");
     }
-    assert_rejected("    environment: ['A=${PATH}']", "", "variable PATH is not set");
+    let (request, _) = paste("    environment: ['A=${PATH}']", "").unwrap();
+    assert_eq!(request.spec.unwrap().variables.unwrap().unset, ["PATH"]);
     assert_rejected("secrets: {key: {environment: PATH}}", "", "variable PATH is not set");
     assert_rejected("configs: {site: {environment: PATH}}", "", "variable PATH is not set");
 }

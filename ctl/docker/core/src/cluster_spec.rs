@@ -356,8 +356,14 @@ mod tests {
     fn the_extensions_survive_clients_that_drop_them_and_clients_that_send_them_back() {
         let acme = wire::AcmeSpec { email: "ops@shop.test".into(), eab_id: "1".into(), ..Default::default() };
         let edge = wire::EdgeSpec { acme: Some(acme), traefik_labels: true, ..Default::default() };
-        let data_path =
-            wire::DataPathSpec { port: 7789, encrypted: true, wireguard_port: 5000, key_epoch: 2, mtu: None };
+        let data_path = wire::DataPathSpec {
+            is_encryption_declined: false,
+            port: 7789,
+            encrypted: true,
+            wireguard_port: 5000,
+            key_epoch: 2,
+            mtu: None,
+        };
         let present = ClusterSpec { edge: Some(edge), data_path: Some(data_path), ..Default::default() };
         let read = |sent: &str| CLUSTER.decode::<Settings>(sent.as_bytes()).unwrap().read(present.clone());
         assert_eq!(read(r#"{"Name":"default"}"#).unwrap(), present);

@@ -85,7 +85,7 @@ pub struct EdgeSettings {
 pub struct EncryptionSettings {
     /// Encrypt the traffic of overlay networks and published ports between nodes with WireGuard
     ///
-    /// This is the default for a new cluster if the first node's kernel has WireGuard; --encrypt=false opts out.
+    /// This is the default for a new cluster; --encrypt=false opts out.
     /// A new cluster uses the data path port. Switching a running cluster needs a second UDP port between all
     /// nodes (--wireguard-port); connections pause briefly, and are not reset.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]

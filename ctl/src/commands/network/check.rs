@@ -15,7 +15,7 @@ use proto::wire::CheckNetworksRequest;
 /// Shows what of networks is not as it should be; fails if anything is, or if a node can't be asked.
 pub async fn run(session: &Session, args: NetworkCheckArgs) -> Result<(), CliError> {
     let network = args.network.unwrap_or_default();
-    let request = CheckNetworksRequest { network: network.clone() };
+    let request = CheckNetworksRequest { network: network.clone(), only_occupied_ports: false };
     let mut control = session.client().await?.control();
     let nodes = control.check_networks(request).await.map_err(CliError::cluster)?.into_inner().nodes;
     let refusal = differ(&nodes);

@@ -47,6 +47,11 @@ pub async fn wait_with_routes(
     service: &Service,
     args: &WaitArgs,
 ) -> Result<(), CliError> {
+    let specs =
+        service.spec.iter().filter(|_| !args.quiet).map(|spec| (service.previous_spec.as_ref(), spec));
+    deployment::output::ports::notes(specs, std::slice::from_ref(service))
+        .iter()
+        .for_each(|line| session.printer.note(line));
     match follow(session, client, service, Goal::Spec, args).await? {
         Some(client) => route::report(session, client, std::slice::from_ref(service), args).await,
         None => Ok(()),

@@ -56,11 +56,12 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
         previous.set(before);
         Ok(())
     };
-    let service = edit_with(&client, &args.service, login, change).await?;
+    let mut service = edit_with(&client, &args.service, login, change).await?;
+    let previous = previous.take();
+    service.previous_spec = Some(previous.clone());
     session.printer.line(&args.service)?;
     let has_new_image = resolved.is_some_and(|resolved| resolved.replaces_published);
-    if let Some(warning) = resolve::stale_tasks_warning(&previous.take(), &service).filter(|_| has_new_image)
-    {
+    if let Some(warning) = resolve::stale_tasks_warning(&previous, &service).filter(|_| has_new_image) {
         session.printer.note(&warning.to_string());
     } else if !differs.get() && service.job.is_none() {
         // A misspelled removal changes nothing. A job runs again even without a change.

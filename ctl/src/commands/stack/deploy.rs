@@ -12,11 +12,11 @@ use crate::{
     args::stack::DeployArgs,
     builds::ProgressMode,
     client::Client,
-    commands::{project_delivery, route},
+    commands::{confirmation, project_delivery, route},
     error::CliError,
     output::{
         deploy_summary::{DeployOutcome, Summary},
-        json,
+        json, quote,
     },
 };
 use deployment::{
@@ -24,14 +24,29 @@ use deployment::{
     pipeline::{Deployment, Options, Outcome},
     project,
 };
-use proto::wire::{ApplyStackResponse, ReleaseOptions};
+use proto::{
+    error_detail::StatusExt,
+    wire::{ApplyStackResponse, ErrorReason, ReleaseOptions},
+};
 
 /// Builds a stack's images, applies its spec, and waits for it to converge.
-pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
+pub async fn run(session: &Session, mut args: DeployArgs) -> Result<(), CliError> {
     let mut applied = ApplyStackResponse::default();
     let mut replicated = Vec::new();
     let mut takeover: Option<Takeover> = None;
-    let mut result = match apply(session, &args, &mut takeover).await {
+    let mut accepted = Box::pin(apply(session, &args, &mut takeover)).await;
+    if let Err(CliError::Cluster(statuses)) = &accepted
+        && let Some(question) = statuses.iter().find(|it| it.reason() == ErrorReason::ConfirmationRequired)
+        && takeover.is_none()
+        && confirmation::ask_in_terminal(
+            &session.printer,
+            &format!("{}. Continue?", quote::one_line(question.message())),
+        )?
+    {
+        args.yes = true;
+        accepted = Box::pin(apply(session, &args, &mut takeover)).await;
+    }
+    let mut result = match accepted {
         Ok(None) => return Ok(()),
         Ok(Some((client, response, volumes))) => {
             (applied, replicated) = (response, volumes);
@@ -43,6 +58,11 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
         }
         Err(error) => Err(error),
     };
+    // The release has succeeded, so a port or URL that is not live undoes nothing.
+    let mut not_live = None;
+    if matches!(result, Err(CliError::NotLive(_))) {
+        not_live = std::mem::replace(&mut result, Ok(DeployOutcome::Succeeded)).err();
+    }
     // A failed takeover removes the stack, so its outcome is known.
     let is_undone = takeover.is_some() && result.is_err();
     if let Some(takeover) = takeover {
@@ -59,6 +79,7 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     if let Some(spec) = applied.stack.as_ref().and_then(|stack| stack.spec.as_ref()).filter(|_| !is_undone) {
         result = result.map_err(|error| release::mark_unknown(error, &spec.name, applied.release.as_ref()));
     }
+    let result = result.and_then(|outcome| not_live.map_or(Ok(outcome), Err));
     if args.format.is_none() {
         return result.map(drop);
     }
@@ -84,6 +105,7 @@ async fn apply(
         if args.replace_containers { find_project(&client, &project.stack).await? } else { Vec::new() };
     request.replaced_containers = replaced.iter().map(|container| container.id.clone()).collect();
     request.ttl_ms = args.ttl;
+    request.is_confirmed |= args.yes;
     request.release = Some(ReleaseOptions {
         message: args.release.message.clone().unwrap_or_default(),
         rollback_on_failure: args.release.rollback_on_failure,
@@ -163,6 +185,8 @@ fn options(args: &DeployArgs) -> Result<Options, CliError> {
         no_cache: args.no_cache,
         build_args: args.build_args.iter().filter_map(build_arg).collect(),
         renew_anonymous_volumes: args.renew_anon_volumes,
+        update_databases: args.update_databases,
+        show_values: args.show_values,
         ..frontend::options(&args.resolve_image, &args.builds, &args.project_files)?
     })
 }

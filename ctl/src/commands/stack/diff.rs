@@ -5,7 +5,11 @@ use super::{
     frontend::{self, Cli},
 };
 use crate::{args::stack::DiffArgs, builds::ProgressMode, error::CliError, output::stack_changes};
-use deployment::{frontend::Output, pipeline::Deployment, project};
+use deployment::{
+    frontend::Output,
+    pipeline::{Deployment, Options},
+    project,
+};
 
 /// Shows what a deployment would change. Scripts can tell a difference from a failure to look for one.
 pub async fn run(session: &Session, args: DiffArgs) -> Result<(), CliError> {
@@ -19,7 +23,11 @@ pub async fn run(session: &Session, args: DiffArgs) -> Result<(), CliError> {
 }
 
 async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
-    let options = frontend::options(&args.resolve_image, &args.builds, &args.project_files)?;
+    let options = Options {
+        update_databases: args.update_databases,
+        show_values: args.show_values,
+        ..frontend::options(&args.resolve_image, &args.builds, &args.project_files)?
+    };
     let project = project::load(&args.project.selection(), args.stack.as_deref(), false)?;
     let request = project.request(session, args.prune, true)?;
     let cli = Cli { session, progress: ProgressMode::Auto, with_registry_auth: false };

@@ -77,6 +77,7 @@ async fn change(
         set,
         unset,
         dry_run: args.dry_run,
+        is_confirmed: args.yes,
         ..Default::default()
     };
     let client = session.client().await?;

@@ -72,6 +72,7 @@ pub async fn follow(session: &Session, args: FollowArgs) -> Result<(), CliError>
         ca_pem,
         variables: env::read_files(&args.env_files)?,
         force: args.force,
+        is_confirmed: args.yes,
         reset_host_keys: args.reset_host_keys,
     };
     let client = session.client().await?;
@@ -95,8 +96,11 @@ pub async fn follow(session: &Session, args: FollowArgs) -> Result<(), CliError>
 /// Requests a run, and waits for it.
 pub async fn sync(session: &Session, args: SyncArgs) -> Result<(), CliError> {
     let client = session.client().await?;
-    let request =
-        SyncStackRequest { stack: args.stack, overwrite_project_files: args.overwrite_project_files };
+    let request = SyncStackRequest {
+        stack: args.stack,
+        overwrite_project_files: args.overwrite_project_files,
+        is_confirmed: args.yes,
+    };
     let source = client.sources().sync_stack(request).await.map_err(CliError::cluster)?.into_inner();
     Waiter::new(session, &source.stack, source.git.map_or(0, |git| git.requested_run), &args.wait)
         .run(client)

@@ -20,7 +20,8 @@ pub async fn run(session: &Session, args: RmArgs) -> Result<(), CliError> {
     let mut removed: Vec<RemoveStackResponse> = Vec::new();
     for stack in args.stacks {
         let has_data = data.has(&stack);
-        let answer = client.control().remove_stack(RemoveStackRequest { stack }).await;
+        let answer =
+            client.control().remove_stack(RemoveStackRequest { stack, variables: args.volumes }).await;
         if has_data && answer.as_ref().is_err_and(|status| status.code() == Code::NotFound) {
             continue;
         }

@@ -54,11 +54,8 @@ pub async fn run(session: &Session, mut args: InitArgs) -> Result<(), CliError> 
     }
     let cluster =
         client.control().get_cluster(GetClusterRequest {}).await.map_err(CliError::cluster)?.into_inner();
-    if args.cluster.encryption.encrypt.is_none() {
-        session.printer.note(match cluster.encryption {
-            Some(_) => "Container traffic between nodes is encrypted with WireGuard.",
-            None => "Container traffic between nodes is not encrypted; 'shoal swarm update --encrypt' turns that on.",
-        });
+    if args.cluster.encryption.encrypt.is_none() && cluster.encryption.is_some() {
+        session.printer.note("Container traffic between nodes is encrypted with WireGuard.");
     }
     Ok(())
 }

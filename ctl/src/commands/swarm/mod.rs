@@ -17,7 +17,7 @@ mod rebalance;
 mod root_settings;
 mod unlock;
 mod unlock_key;
-mod update;
+pub(super) mod update;
 mod upgrade;
 
 pub use upgrade::UpgradeError;

@@ -41,7 +41,7 @@ async fn attempt(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
         }
         Kind::RollBackStack => roll_back_stack(api, action).await,
         Kind::SyncStack => {
-            api.sync_stack(SyncStackRequest { stack: target, overwrite_project_files: false }).await.map(drop)
+            api.sync_stack(SyncStackRequest { stack: target, ..Default::default() }).await.map(drop)
         }
         Kind::UnfollowStack => api.unfollow_stack(StackSourceName { stack: target }).await.map(drop),
         Kind::Promote => control_rollout(api, action, Rollout::Promote).await,
@@ -50,7 +50,9 @@ async fn attempt(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
         Kind::Drain => set_availability(api, target, Availability::Drain).await,
         Kind::Activate => set_availability(api, target, Availability::Active).await,
         Kind::RemoveService => api.remove_service(RemoveServiceRequest { service: target }).await.map(drop),
-        Kind::RemoveStack => api.remove_stack(RemoveStackRequest { stack: target }).await.map(drop),
+        Kind::RemoveStack => {
+            api.remove_stack(RemoveStackRequest { stack: target, variables: false }).await.map(drop)
+        }
         Kind::RemoveNode => api.remove_node(RemoveNodeRequest { node: target, force: false }).await.map(drop),
         Kind::RemoveNetwork => api.remove_network(RemoveNetworkRequest { network: target }).await.map(drop),
         Kind::RemoveSecret => remove_payload(api, PayloadKind::Secret, target).await,

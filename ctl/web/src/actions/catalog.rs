@@ -196,7 +196,7 @@ pub const ENTRIES: &[Entry] = &[
         slug: "remove-stack",
         label: "Remove",
         command: "stack rm",
-        effect: "Deletes the stack's services, networks, secrets, configs, source and variables. This cannot be undone.",
+        effect: "Deletes the stack's services, networks, secrets, configs and source. Its volumes and variables stay. This cannot be undone.",
         is_destructive: true,
     },
     Entry {

@@ -152,6 +152,8 @@ fn request(form: &Params, dry_run: bool) -> Result<EditStackRequest, Status> {
         unset: form.names_after(UNSET),
         prune: !form.get("prune").is_empty(),
         dry_run,
+        // The button follows a preview, which shows the questions as warnings.
+        is_confirmed: true,
         version: form.get("version").to_owned(),
     })
 }

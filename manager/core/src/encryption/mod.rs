@@ -17,7 +17,7 @@ mod tests;
 
 pub use peers::{DataPaths, SentDataPath};
 pub(crate) use settings::next_key_epoch;
-pub use settings::{DataPathError, apply_settings, at_init, check_join};
+pub use settings::{DataPathError, apply_settings, at_init, check_join, needs_choice};
 pub use stages::{Progress, progress};
 
 use crate::{

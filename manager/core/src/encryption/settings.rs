@@ -72,6 +72,10 @@ pub fn apply_settings(state: &State, mut changed: Cluster, now: Timestamp) -> Re
     let rotates = changed.spec.data_path.key_epoch > before.key_epoch;
     changed.spec.data_path.key_epoch =
         if rotates { next_key_epoch(before.key_epoch, now) } else { before.key_epoch };
+    let path = &mut changed.spec.data_path;
+    let was_chosen = before.is_encryption_declined || before.encrypted;
+    path.is_encryption_declined =
+        state.has_private_defaults() && !path.encrypted && (path.is_encryption_declined || was_chosen);
     let wanted = changed.spec.data_path;
     if wanted == before {
         return Ok(changed);
@@ -95,6 +99,12 @@ pub fn apply_settings(state: &State, mut changed: Cluster, now: Timestamp) -> Re
         Some(present) => return Err(DataPathError::WireguardPortFixed(present.port)),
     };
     Ok(changed)
+}
+
+/// Returns whether the traffic of an upgraded cluster is in clear, and no user has chosen that.
+pub fn needs_choice(state: &State) -> bool {
+    let path = state.cluster().map(|it| it.spec.data_path);
+    state.has_private_defaults() && path.is_some_and(|it| !it.encrypted && !it.is_encryption_declined)
 }
 
 /// Rejects a joining node that could not use the data path. `encryption_error` is empty if the node can run WireGuard.
@@ -135,5 +145,29 @@ fn connecting(state: &State, spec: &DataPathSpec, now: Timestamp) -> Result<Encr
     match udp.and_then(|udp| state.services().find(|service| ports::holds(service, udp))) {
         Some(holder) => Err(DataPathError::PortPublished { port, service: holder.spec.name.to_string() }),
         None => Ok(Encryption { stage: EncryptionStage::Connecting, port, mtu: None, since: now }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::TestHarness;
+
+    #[test]
+    fn traffic_in_clear_needs_a_choice_once_the_upgrade_is_final() {
+        let mut harness = TestHarness::new();
+        assert!(needs_choice(&harness.state));
+        let update = |harness: &mut TestHarness, is_declined| {
+            let mut cluster = Cluster::clone(harness.state.cluster().unwrap());
+            cluster.spec.data_path.is_encryption_declined = is_declined;
+            let path = apply_settings(&harness.state, cluster, harness.now).unwrap().spec.data_path;
+            harness.edit_cluster(|it| it.spec.data_path = path);
+            path.is_encryption_declined
+        };
+        // A later client that does not know the field keeps the choice.
+        assert!(update(&mut harness, true) && update(&mut harness, false) && !needs_choice(&harness.state));
+        let mut older = TestHarness::new();
+        older.edit_cluster(|it| it.feature_level = 14);
+        assert!(!update(&mut older, true) && !needs_choice(&older.state));
     }
 }

@@ -46,6 +46,18 @@ impl ClusterEvent {
         attributes.extend(self.attributes.clone());
         attributes
     }
+
+    /// Returns the attributes without the values of the labels into which variables were substituted.
+    pub fn public_attributes(&self) -> Attributes {
+        use proto::hidden_values::{HIDDEN, SUBSTITUTED_LABEL, label_entry, lists};
+        let mut attributes = self.attributes();
+        if let Some(substituted) = self.task.as_ref().and_then(|task| task.spec.labels.get(SUBSTITUTED_LABEL))
+        {
+            let hidden = attributes.iter_mut().filter(|(key, _)| lists(substituted, &label_entry(key)));
+            hidden.for_each(|(_, value)| HIDDEN.clone_into(value));
+        }
+        attributes
+    }
 }
 
 /// The kinds of objects that events are about.

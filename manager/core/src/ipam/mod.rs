@@ -20,4 +20,4 @@ mod subnets;
 
 pub(crate) use numbers::numbers_of_nodes;
 pub use numbers::{Numbers, Placed, host_index, total};
-pub use subnets::{IpamError, ingress_network, new_network};
+pub use subnets::{IpamError, ingress_network, new_network, new_network_for};

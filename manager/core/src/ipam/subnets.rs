@@ -85,11 +85,25 @@ pub enum IpamError {
     NoVni,
 }
 
+/// The size of the largest default subnet, so that one stack cannot take a whole pool.
+const SIZED_ADDRESSES_MAX: u64 = 1 << 16;
+
 /// A new network with addresses of its own.
 pub fn new_network(
     state: &State,
     id: NetworkId,
     spec: NetworkSpec,
+    now: Timestamp,
+) -> Result<Network, IpamError> {
+    new_network_for(state, id, spec, 0, now)
+}
+
+/// Returns a new network whose default subnet has at least this many addresses, if a pool has room for that.
+pub fn new_network_for(
+    state: &State,
+    id: NetworkId,
+    spec: NetworkSpec,
+    addresses: u64,
     now: Timestamp,
 ) -> Result<Network, IpamError> {
     let taken: BTreeSet<u32> = state.networks().map(|network| network.vni).collect();
@@ -100,7 +114,14 @@ pub fn new_network(
         state.cluster().map_or_else(AddressPools::default, |it| it.spec.address_pools.clone());
     let ipv4 = match spec.ipv4_pool {
         Some(pool) => check_ipv4(state, &spec.kind, pool)?,
-        None => free_ipv4(state, &default_pools)?,
+        None => {
+            let bits = addresses.min(SIZED_ADDRESSES_MAX).next_power_of_two().ilog2() as u8;
+            let mask_length = default_pools.mask_length.min(32 - bits);
+            let ipv4 =
+                default_pools.ipv4.iter().copied().filter(|pool| pool.prefix_len() <= mask_length).collect();
+            let sized = AddressPools { ipv4, ipv6: Vec::new(), mask_length };
+            free_ipv4(state, &sized).or_else(|_| free_ipv4(state, &default_pools))?
+        }
     };
     let ipv6 = match (spec.ipv6, spec.ipv6_pool) {
         (false, _) => None,

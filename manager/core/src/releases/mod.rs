@@ -29,5 +29,5 @@ pub(crate) use drive::decide;
 pub use order::{is_step, waiting_for};
 pub use rollback::{RollbackError, rollback};
 pub use route_check::RouteRates;
-pub use start::{Deployment, Started, deploy};
+pub use start::{Deployment, Started, deploy, restarted_dependents};
 pub use unseen_steps::switch_data;

@@ -154,6 +154,23 @@ pub fn deploy(
     })
 }
 
+/// Returns the services with `depends_on.restart` on one whose tasks these changes replace.
+pub fn restarted_dependents(spec: &proto::wire::StackSpec, changes: &[stack::StackChange]) -> Vec<Name> {
+    let is_replaced = |name: &str| {
+        changes.iter().any(|change| match &change.object {
+            StackObject::Service { before: Some(before), after: Some(after) } => {
+                change.name == name && after.needs_new_tasks(before)
+            }
+            _ => false,
+        })
+    };
+    let dependents = spec
+        .services
+        .iter()
+        .filter(|one| one.depends_on.iter().any(|it| it.restart && is_replaced(&it.service)));
+    dependents.filter_map(|one| one.spec.as_ref()?.name.parse().ok()).collect()
+}
+
 /// Returns whether a release runs a step, or changes the image of a service that writes data.
 fn may_change_data(state: &State, release: &Release) -> bool {
     let mut changed =

@@ -122,6 +122,17 @@ pub fn create(
     spec: NetworkSpec,
     now: Timestamp,
 ) -> Result<Transaction, NetworkError> {
+    create_for(state, id, spec, 0, now)
+}
+
+/// Creates a network whose default subnet has at least this many addresses, if a pool is large enough.
+pub(super) fn create_for(
+    state: &State,
+    id: NetworkId,
+    spec: NetworkSpec,
+    addresses: u64,
+    now: Timestamp,
+) -> Result<Transaction, NetworkError> {
     if state.network_named(&spec.name).is_some() {
         return Err(NetworkError::NameTaken(spec.name.to_string()));
     }
@@ -137,7 +148,7 @@ pub fn create(
     if spec.encrypted {
         expect.push(expect_encryption(state)?);
     }
-    let network = ipam::new_network(state, id, spec, now)?;
+    let network = ipam::new_network_for(state, id, spec, addresses, now)?;
     Ok(Transaction { expect, changes: vec![Change::PutNetwork(Box::new(network))] })
 }
 

@@ -33,7 +33,9 @@ pub fn spec(state: &State, source: &Service, id: ServiceId, request: &RunService
     apply_overrides(&mut task.container, request);
     // Other labels could give the job a schedule, or the traffic of an external proxy.
     let mut labels = source.spec.labels.clone();
-    labels.retain(|key, _| key == STACK_LABEL || key == SENT_LABEL);
+    labels.retain(|key, _| {
+        [STACK_LABEL, SENT_LABEL, proto::hidden_values::SUBSTITUTED_LABEL].contains(&key.as_str())
+    });
     labels.insert(ONE_OFF_LABEL.to_owned(), source.spec.name.to_string());
     ServiceSpec {
         name: job_name(&source.spec.name, id),

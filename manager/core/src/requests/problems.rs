@@ -52,6 +52,8 @@ fn field_of(error: &ServiceError) -> Field {
         | PortReserved { .. }
         | NoIngress
         | NoWayForPorts
+        | Allow(_)
+        | AllowNeedsUpgrade
         | Route(RouteError::EdgePort(_)) => field::PUBLISH,
         NoIngressForRoutes | Route(_) => field::ROUTE,
         IngressAttached(_) | Alias(_) | NetworkGone(_) => field::NETWORK,

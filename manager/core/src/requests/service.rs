@@ -40,6 +40,12 @@ use std::mem::discriminant;
 /// Says why a service can't be made or changed as asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ServiceError {
+    /// An allow list is invalid.
+    #[error(transparent)]
+    Allow(#[from] proto::model::port_access::AllowError),
+    /// An older manager would ignore an allow list.
+    #[error("the allow list of a port needs a final upgrade: run `shoal swarm upgrade --finalize`")]
+    AllowNeedsUpgrade,
     /// Another service has the name.
     #[error("name `{0}` is already in use by another service: choose another one, or update that service")]
     NameTaken(String),
@@ -298,7 +304,8 @@ pub(super) fn create_with(
         return Err(ServiceError::NameTaken(spec.name.to_string()));
     }
     let spec = claims.resolved(state, spec)?;
-    let spec = autoscale::settled(state, None, spec)?;
+    let mut spec = autoscale::settled(state, None, spec)?;
+    super::port_access::resolve(state, None, &mut spec)?;
     check_budget(&spec)?;
     reservations::check(None, &spec)?;
     if matches!(claims, Claims::Checked) {
@@ -365,6 +372,7 @@ pub(super) fn update_to(
     let spec = cron::resumed(&service.spec, claims.resolved(state, spec)?);
     let mut spec = autoscale::settled(state, Some(service), spec)?;
     volume_passwords::keep(&service.spec, &mut spec);
+    super::port_access::resolve(state, Some(&service.spec), &mut spec)?;
     client_data::resolve(&service.spec, &mut spec);
     check_budget(&spec)?;
     reservations::check(Some(&service.spec), &spec)?;
@@ -530,7 +538,7 @@ fn check_budget(spec: &ServiceSpec) -> Result<(), ServiceError> {
 
 /// Refuses ports that no network would carry.
 fn check_ingress(state: &State, spec: &ServiceSpec) -> Result<(), ServiceError> {
-    match spec.publishes_ingress() && networks::ingress(state).is_none() {
+    match spec.has_port_in_ingress() && networks::ingress(state).is_none() {
         true => Err(ServiceError::NoIngress),
         false => Ok(()),
     }

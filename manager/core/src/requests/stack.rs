@@ -1,11 +1,11 @@
 //! Creates or updates all objects of a stack in one transaction.
 
-pub use super::stack_removal::{Removed, remove, remove_source};
+pub use super::stack_removal::{Removed, remove, remove_source, remove_with};
 use super::{
-    autoscale, followers, network,
+    autoscale, followers, network, port_access,
     route::Claims,
     service::{self, ServiceError},
-    stack_anonymous_volumes, stack_kept, stack_payloads,
+    stack_addresses, stack_anonymous_volumes, stack_kept, stack_payloads,
     stack_removal::check_leaving,
     stack_sent_paths,
 };
@@ -178,7 +178,7 @@ pub(crate) fn apply_selected(
     };
     let mut spec = spec;
     for network in &spec.networks {
-        work.network(&spec.name, network, ids);
+        work.network(&spec, network, ids);
     }
     let missing = spec.networks.iter().filter(|network| work.scratch.network_named(&network.name).is_none());
     let rejected: Vec<NetworkId> = missing.filter_map(|it| ids.networks.get(&it.name).copied()).collect();
@@ -217,6 +217,7 @@ pub(crate) fn apply_selected(
     }
     work.follow(&spec, &renewed, &selection.skipped);
     work.check_claims(state, &spec);
+    stack_addresses::check(state, &work.scratch, &spec, &mut work.problems);
     // The services that a batch skips may still pair up by their old specs.
     if selection.skipped.is_empty() && work.problems.0.is_empty() {
         followers::check_stack(&work.scratch, &spec, &mut work.problems);
@@ -308,11 +309,13 @@ impl Work {
         self.problems.take_within(object, part).is_some_and(|part| self.take(Ok::<_, Problems>(part), object))
     }
 
-    fn network(&mut self, stack: &Name, spec: &NetworkSpec, ids: &NewIds) {
+    fn network(&mut self, stack_spec: &StackSpec, spec: &NetworkSpec, ids: &NewIds) {
+        let stack = &stack_spec.name;
         let subject = ErrorObject::new("network", &spec.name);
         let Some(present) = self.scratch.network_named(&spec.name).cloned() else {
             let Some(&id) = ids.networks.get(&spec.name) else { return };
-            let made = network::create(&self.scratch, id, spec.clone(), self.now);
+            let addresses = stack_addresses::wanted(&self.scratch, stack_spec, id);
+            let made = network::create_for(&self.scratch, id, spec.clone(), addresses, self.now);
             if self.take_located(made, &subject) {
                 self.note(&spec.name, Action::Create, StackObject::Network);
             }
@@ -357,7 +360,8 @@ impl Work {
         let subject = ErrorObject::new("service", &spec.name);
         let Some(present) = self.scratch.service_named(&spec.name).cloned() else {
             let id = *ids.services.get(&spec.name)?;
-            let after = routes::with_stack_label_routes(&self.scratch, stack_spec, spec.clone());
+            let mut after = routes::with_stack_label_routes(&self.scratch, stack_spec, spec.clone());
+            self.problems.take_within(&subject, port_access::resolve(&self.scratch, None, &mut after))?;
             let made = service::create_with(&self.scratch, id, after.clone(), Claims::Deferred, self.now);
             let object = StackObject::Service { before: None, after: Some(Arc::new(after)) };
             return self.take_located(made, &subject).then(|| {
@@ -372,6 +376,8 @@ impl Work {
         }
         let kept = stack_kept::kept(asked, former, &present.spec);
         let mut spec = routes::with_stack_label_routes(&self.scratch, stack_spec, kept);
+        self.problems
+            .take_within(&subject, port_access::resolve(&self.scratch, Some(&present.spec), &mut spec))?;
         spec.client_data.clone_from(&present.spec.client_data);
         // Tasks replaced by force are not to be replaced again.
         spec.task.force_update = present.spec.task.force_update.wrapping_add(reruns.into());

@@ -10,8 +10,11 @@ pub(super) fn kept(
     present: &ServiceSpec,
 ) -> ServiceSpec {
     let mut spec = asked.spec.clone();
+    let is_reverted =
+        former.is_some_and(|it| !it.keep_scale) && spec.autoscale.is_none() && present.autoscale.is_none();
     let former = former.map(|former| &former.spec);
     if asked.keep_scale
+        && !is_reverted
         && let (ServiceMode::Replicated { .. }, ServiceMode::Replicated { .. }) = (present.mode, spec.mode)
     {
         spec.mode = present.mode;

@@ -3,7 +3,7 @@
 use super::{service, stack_payloads};
 use crate::{
     stacks,
-    state::{Change, Expect, ObjectId, State, Transaction},
+    state::{Change, Expect, ObjectId, State, Transaction, records::sources::Source},
 };
 use proto::{
     model::{
@@ -26,9 +26,19 @@ pub struct Removed {
     pub payloads: Vec<(PayloadKind, PayloadName)>,
 }
 
-/// Removes a stack's source and services at once, and its other objects when no task needs them. Fails if a service outside the
+/// Removes a stack's source, except for its variables, and its services at once, and its other objects when no task needs them. Fails if a service outside the
 /// stack uses one of them.
 pub fn remove(state: &State, stack: &Stack, now: Timestamp) -> Result<Removed, Problems> {
+    remove_with(state, stack, false, now)
+}
+
+/// Like [`remove`], but removes the stored variables too if `variables` is set.
+pub fn remove_with(
+    state: &State,
+    stack: &Stack,
+    variables: bool,
+    now: Timestamp,
+) -> Result<Removed, Problems> {
     let mut problems = Problems::default();
     let mut transaction = Transaction::default();
     let mut removed = Removed {
@@ -45,7 +55,7 @@ pub fn remove(state: &State, stack: &Stack, now: Timestamp) -> Result<Removed, P
         }
         removed.services.push(service.spec.name.clone());
     }
-    transaction.changes.extend(remove_source(state, &stack.spec.name));
+    transaction.changes.extend(remove_source(state, &stack.spec.name, variables));
     let mut leaving = BTreeSet::new();
     for id in stacks::networks_of(state, stack) {
         check_leaving(state, stack.spec.name.as_str(), id, &mut problems);
@@ -71,9 +81,12 @@ pub fn remove(state: &State, stack: &Stack, now: Timestamp) -> Result<Removed, P
     problems.finish(Removed { transaction, ..removed })
 }
 
-/// Removes a stack's source with its variables and credentials, which a later stack of that name must not inherit.
-pub fn remove_source(state: &State, stack: &Name) -> Option<Change> {
-    Some(Change::SetSource { stack: stack.clone(), revision: state.source(stack)?.revision, source: None })
+/// Removes a stack's source with its credentials. Its variables stay unless `variables` is set: no command can read them back.
+pub fn remove_source(state: &State, stack: &Name, variables: bool) -> Option<Change> {
+    let Source { revision, variables: kept, untrusted_variables, .. } = state.source(stack)?.clone();
+    let source = Source { revision, variables: kept, untrusted_variables, ..Source::default() };
+    let source = (!variables && !source.variables.0.is_empty()).then(|| Box::new(source));
+    Some(Change::SetSource { stack: stack.clone(), revision, source })
 }
 
 /// Reports the services outside the stack that use one of its networks.

@@ -87,7 +87,7 @@ pub fn expire(state: &State, stack: &Stack, now: Timestamp) -> Result<Option<Tra
     let Some(ttl) = stack.ttl.as_ref().filter(|ttl| !stack.removing && ttl.expires_at <= now) else {
         return Ok(None);
     };
-    let mut removal = requests::remove(state, stack, now)?.transaction;
+    let mut removal = requests::remove_with(state, stack, true, now)?.transaction;
     set(&mut removal, stack, Some(StackTtl { removed_at: Some(now), ..ttl.clone() }));
     Ok(Some(removal))
 }

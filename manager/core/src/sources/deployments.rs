@@ -1,6 +1,6 @@
 //! The effect of deployments and rollbacks on a source. It is committed with them, so the source always matches the stack.
 
-use super::{SourceError, open, runs, store};
+use super::{SourceError, open, runs, settings::change_variables, store};
 use crate::{
     authz::{self, Proof},
     releases::Started,
@@ -9,7 +9,7 @@ use crate::{
 };
 use proto::{
     model::{
-        Name, Timestamp,
+        Name, Timestamp, User,
         variables::{STORED_BYTES_MAX, Variables},
     },
     wire::StackText,
@@ -36,7 +36,7 @@ pub fn deployed(
     let source = match (run, text, state.source(stack)) {
         (Some((own, _)), ..) if own != stack => return Err(SourceError::OutOfScope(stack.clone())),
         (Some((_, source)), ..) => by_run(stack, source.clone(), started, text)?,
-        (None, Some(text), _) => with_text(stack, open(state, user, stack)?, text)?,
+        (None, Some(text), _) => with_text(state, user, stack, text)?,
         (None, None, Some(source)) if started.release.is_some() => {
             suspended(Source { text: None, ..source.clone() }, now)
         }
@@ -75,13 +75,20 @@ fn by_run(
         return Err(SourceError::FirstPrune(stack.clone(), removed.join(", ")));
     }
     repository.may_prune = true;
+    source.removed_variables.clear();
     if let Some(run) = repository.runs.last_mut() {
         run.release = started.release.or(run.release);
     }
     Ok(Source { text: text.map(|it| it.text.clone()), ..source })
 }
 
-fn with_text(stack: &Name, source: Source, text: &StackText) -> Result<Source, SourceError> {
+fn with_text(
+    state: &State,
+    user: Option<&User>,
+    stack: &Name,
+    text: &StackText,
+) -> Result<Source, SourceError> {
+    let mut source = open(state, user, stack)?;
     if source.repository.is_some() {
         return Err(SourceError::Following(stack.clone()));
     }
@@ -89,9 +96,14 @@ fn with_text(stack: &Name, source: Source, text: &StackText) -> Result<Source, S
         let error = if text.revision == 0 { SourceError::Unnamed } else { SourceError::Changed };
         return Err(error(stack.clone()));
     }
-    let variables = Variables::from_iter(&text.variables);
-    variables.check()?;
-    Ok(Source { variables, text: Some(text.text.clone()), is_suspended: false, ..source })
+    let set = Variables::from_iter(
+        text.variables.iter().filter(|(name, value)| source.variables.0.get(*name) != Some(*value)),
+    );
+    let unset =
+        Vec::from_iter(source.variables.0.keys().filter(|name| !text.variables.contains_key(*name)).cloned());
+    change_variables(state, user, stack, &mut source, &set, &unset)?;
+    source.removed_variables.clear();
+    Ok(Source { text: Some(text.text.clone()), is_suspended: false, ..source })
 }
 
 fn suspended(mut source: Source, now: Timestamp) -> Source {

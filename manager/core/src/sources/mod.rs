@@ -20,7 +20,7 @@ mod view;
 
 pub use deployments::{deployed, rolled_back};
 pub use output::OutputBuffer;
-pub use settings::{Edit, Generated, edit, follow, sync, unfollow};
+pub use settings::{Edit, Generated, confirm_run, edit, follow, sync, unfollow};
 pub use view::{list, stack_of_webhook, version, view};
 
 use crate::state::{Change, State, records::sources::Source};
@@ -44,6 +44,11 @@ pub enum SourceError {
     UserNeedsAdmin,
     #[error("stack {0} is deployed as user {1}, so only an admin may change its source and variables")]
     ChangeNeedsAdmin(Name, Name),
+    #[error(
+        "an operator has set variables of stack {0}, which would get the permissions of --user: set them again with --env-file, \
+         or run `shoal stack env rm {0} {1}`"
+    )]
+    UntrustedVariables(Name, String),
     #[error("user {0:?} is not an operator of stack {1}: see `shoal user ls`")]
     UnfitUser(String, Name),
     #[error(transparent)]

@@ -61,7 +61,8 @@ pub fn start(mut source: Source, commit: &str, subject: &str, token: TokenDigest
     let unfinished = source.running().map(|run| (run.number, run.request, run.release));
     let Some(repository) = &mut source.repository else { return source };
     let (number, request, release) = unfinished.unwrap_or_else(|| {
-        let by_commit = RunRequest { trigger: Trigger::Commit, overwrites_project_files: false };
+        let by_commit =
+            RunRequest { trigger: Trigger::Commit, overwrites_project_files: false, is_confirmed: false };
         let number = repository.runs.last().map_or(0, |run| run.number) + 1;
         (number, repository.request.take().unwrap_or(by_commit), None)
     });

@@ -48,8 +48,12 @@ pub fn follow(
     check_active(state)?;
     let url: GitUrl = request.url.parse()?;
     check_lists(request)?;
-    source.variables =
-        changed_variables(stack, &source.variables, &Variables::from_iter(&request.variables), &[])?;
+    change_variables(state, user, stack, &mut source, &Variables::from_iter(&request.variables), &[])?;
+    let run_user = chosen_user(state, user, stack, &request.user)?;
+    if run_user.is_some() && !source.untrusted_variables.is_empty() {
+        let names = Vec::from_iter(source.untrusted_variables).join(" ");
+        return Err(SourceError::UntrustedVariables(stack.clone(), names));
+    }
     runs::cancel(&mut source, now);
     let mut old = source.repository.take();
     let runs = old.as_mut().map(|old| std::mem::take(&mut old.runs)).unwrap_or_default();
@@ -71,7 +75,7 @@ pub fn follow(
         webhook,
         files: request.files.clone(),
         profiles: request.profiles.clone(),
-        user: chosen_user(state, user, stack, &request.user)?,
+        user: run_user,
         may_prune: request.force,
         request: None,
         fetch_failure: None,
@@ -80,12 +84,13 @@ pub fn follow(
     source.operator.get_or_insert_with(|| operator(generated.operator, stack, now));
     (source.text, source.is_suspended) = (None, false);
     request_run(&mut source, Trigger::Follow, false);
-    Ok(source)
+    confirm_run(state, source, request.is_confirmed)
 }
 
 /// Ends following, and cancels a run. The variables stay.
 pub fn unfollow(state: &State, user: Option<&User>, stack: &Name) -> Result<Source, SourceError> {
-    Ok(Source { repository: None, text: None, is_suspended: false, ..open_followed(state, user, stack)? })
+    open_followed(state, user, stack)?;
+    Ok(Source { repository: None, text: None, is_suspended: false, ..open_for_edit(state, user, stack)? })
 }
 
 /// Requests a run, and resumes a suspended source.
@@ -118,8 +123,8 @@ pub fn edit(
     unset: &[String],
 ) -> Result<Edit, SourceError> {
     let mut source = open_for_edit(state, user, stack)?;
-    let new = changed_variables(stack, &source.variables, set, unset)?;
-    let old = std::mem::replace(&mut source.variables, new);
+    let old = source.variables.clone();
+    change_variables(state, user, stack, &mut source, set, unset)?;
     let line = |name: &String| {
         let sign = match (old.0.get(name), source.variables.0.get(name)) {
             (before, after) if before == after => return None,
@@ -162,28 +167,57 @@ fn check_active(state: &State) -> Result<(), SourceError> {
 /// Merges a request with a pending one. The failure is cleared, so that the client sees the outcome of a new fetch.
 fn request_run(source: &mut Source, trigger: Trigger, overwrites_project_files: bool) {
     let Some(repository) = &mut source.repository else { return };
-    let request = repository.request.get_or_insert(RunRequest { trigger, overwrites_project_files });
+    let request = repository.request.get_or_insert(RunRequest {
+        trigger,
+        overwrites_project_files,
+        is_confirmed: false,
+    });
     request.trigger = request.trigger.max(trigger);
     request.overwrites_project_files |= overwrites_project_files;
     repository.fetch_failure = None;
 }
 
-fn changed_variables(
+/// Lets the requested run confirm the questions of its deployment, if `is_confirmed`.
+pub fn confirm_run(state: &State, mut source: Source, is_confirmed: bool) -> Result<Source, SourceError> {
+    if let Some(request) =
+        source.repository.as_mut().and_then(|it| it.request.as_mut()).filter(|_| is_confirmed)
+    {
+        if !state.has_private_defaults() {
+            return Err(SourceError::Invalid(
+                "a run can be confirmed only after `shoal swarm upgrade --finalize`",
+            ));
+        }
+        request.is_confirmed = true;
+    }
+    Ok(source)
+}
+
+/// Sets and removes variables, and records who did.
+pub(super) fn change_variables(
+    state: &State,
+    user: Option<&User>,
     stack: &Name,
-    old: &Variables,
+    source: &mut Source,
     set: &Variables,
     unset: &[String],
-) -> Result<Variables, SourceError> {
-    if let Some(name) = unset.iter().find(|name| !old.0.contains_key(*name)) {
+) -> Result<(), SourceError> {
+    if let Some(name) = unset.iter().find(|name| !source.variables.0.contains_key(*name)) {
         return Err(SourceError::NoVariable(stack.clone(), name.chars().take(80).collect()));
     }
-    let mut new = old.clone();
-    for name in unset {
-        new.0.remove(name);
+    source.variables.0.retain(|name, _| !unset.contains(name));
+    source.variables.0.extend(set.0.clone());
+    source.variables.check()?;
+    if state.has_private_defaults() {
+        source.untrusted_variables.retain(|name| !unset.contains(name) && !set.0.contains_key(name));
+        source.untrusted_variables.extend(set.0.keys().filter(|_| !is_admin(user)).cloned());
+        let was_used =
+            |name: &String| state.stack_named(stack).is_some_and(|it| it.spec.variables.set.contains(name));
+        source.removed_variables.extend(unset.iter().chain(set.0.keys()).cloned());
+        source
+            .removed_variables
+            .retain(|name| was_used(name) && set.0.get(name).is_none_or(String::is_empty));
     }
-    new.0.extend(set.0.clone());
-    new.check()?;
-    Ok(new)
+    Ok(())
 }
 
 fn check_lists(request: &FollowStackRequest) -> Result<(), SourceError> {

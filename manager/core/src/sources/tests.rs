@@ -188,9 +188,11 @@ fn a_new_leader_repeats_an_unfinished_run_and_revokes_the_old_token() {
 #[test]
 fn a_failed_commit_waits_for_the_next_one_or_a_sync() {
     let mut cluster = Cluster::running();
-    cluster.fail(1, "1\n2\n---\n3\n4\n5\n6\n7\n");
+    cluster.fail(1, "1\n2\n---\n3\nshoal: error: failed:\n5\n6\n7\n");
     assert_eq!([runs::is_due(&cluster.source(), "c1"), runs::is_due(&cluster.source(), "c0")], [false, true]);
-    assert_eq!(list(&cluster.0.state, None)[0].git.as_ref().unwrap().runs[0].error, "2\n3\n4\n5\n6\n7");
+    assert_eq!(list(&cluster.0.state, None)[0].git.as_ref().unwrap().runs[0].error, "failed: 5");
+    let shown = view(&cluster.0.state, None, &shop(), &cluster.source(), 0);
+    assert_eq!(shown.git.unwrap().runs[0].error, "2\n3\nshoal: error: failed:\n5\n6\n7");
     cluster.put(sync(&cluster.0.state, None, &shop(), true).unwrap());
     cluster.set(None, "TAG", "2").unwrap();
     cluster.start("c1", 2);
@@ -396,7 +398,8 @@ fn a_standby_deploys_nothing_and_a_removed_stack_leaves_no_source() {
 
 #[test]
 fn output_is_redacted_across_chunks_and_keeps_its_last_whole_lines() {
-    let mut buffer = OutputBuffer::new(Variables::from_iter([("PASSWORD", "hunter2")]));
+    let mut buffer = OutputBuffer::default();
+    buffer.mask([b"hunter2".as_slice()].into_iter());
     buffer.push(b"a hun");
     assert_eq!(buffer.output().text, "");
     buffer.push(b"ter2\r\n");
@@ -407,4 +410,39 @@ fn output_is_redacted_across_chunks_and_keeps_its_last_whole_lines() {
     buffer.push("1234567\n".repeat(3000).as_bytes());
     assert_eq!(buffer.output().text, "1234567\n".repeat(2048));
     assert_eq!(buffer.output().offset as usize, start.len() + 8 * (3000 - 2048));
+}
+
+#[test]
+fn an_operators_variables_never_reach_a_run_with_a_chosen_user() {
+    let mut cluster = Cluster::new();
+    let eve = cluster.user("eve", UserRole::Operator, &["shop"]);
+    cluster.user("deployer", UserRole::Admin, &[]);
+    let set =
+        edit(&cluster.0.state, Some(&eve), &shop(), &Variables::from_iter([("DATA", "/etc")]), &[]).unwrap();
+    cluster.0.change(store(&cluster.0.state, &shop(), set.source));
+    let as_admin = FollowStackRequest { user: "deployer".into(), ..request(SSH) };
+    assert_eq!(
+        cluster.follow(None, as_admin.clone()).err(),
+        Some(SourceError::UntrustedVariables(shop(), "DATA".into()))
+    );
+    cluster
+        .follow(None, FollowStackRequest { variables: [("DATA".into(), "/srv".into())].into(), ..as_admin })
+        .unwrap();
+    assert!(matches!(
+        unfollow(&cluster.0.state, Some(&eve), &shop()),
+        Err(SourceError::ChangeNeedsAdmin(..))
+    ));
+}
+
+#[test]
+fn a_removed_stack_keeps_its_variables_unless_they_are_named() {
+    let mut cluster = Cluster::new();
+    cluster
+        .follow(None, FollowStackRequest { variables: [("KEY".into(), "1".into())].into(), ..request(SSH) })
+        .unwrap();
+    cluster.0.change(stack_requests::remove_source(&cluster.0.state, &shop(), false).unwrap());
+    assert_eq!((cluster.source().variables.0.len(), cluster.source().repository.is_some()), (1, false));
+    assert_eq!(list(&cluster.0.state, None), []);
+    cluster.0.change(stack_requests::remove_source(&cluster.0.state, &shop(), true).unwrap());
+    assert_eq!(cluster.0.state.source(&shop()), None);
 }

@@ -1,6 +1,9 @@
-//! A source as a user sees it: never with values or credentials. A viewer gets no file, and of a run's output only what alerts quote.
+//! A source as a user sees it: never with values or credentials. A viewer gets no file, and of a run only the cause of its failure.
 
-use super::{is_visible, output::last_lines};
+use super::{
+    is_visible,
+    output::{cause, last_lines},
+};
 use crate::state::{
     State,
     records::sources::{Repository, Run, RunState, Source, Trigger},
@@ -31,9 +34,12 @@ pub fn view(
     view
 }
 
-/// Returns the sources of a user's stacks, each with its last run.
+/// Returns the sources of a user's stacks, each with its last run. Variables alone, such as those of a removed stack, are no source.
 pub fn list(state: &State, user: Option<&User>) -> Vec<wire::StackSource> {
-    let visible = state.sources().iter().filter(|(stack, _)| is_visible(user, stack));
+    let visible = state.sources().iter().filter(|(stack, it)| {
+        is_visible(user, stack)
+            && (it.repository.is_some() || it.text.is_some() || state.stack_named(stack).is_some())
+    });
     visible.map(|(stack, source)| summary(state, user, stack, source)).collect()
 }
 
@@ -110,7 +116,11 @@ fn of_run(run: &Run, has_output: bool) -> wire::StackRun {
         started_at: run.started_at.0,
         ended_at,
         release: run.release.unwrap_or(0),
-        error: if state == stack_run::State::Failed { last_lines(&run.output) } else { String::new() },
+        error: match state {
+            stack_run::State::Failed if has_output => last_lines(&run.output),
+            stack_run::State::Failed => cause(&run.output),
+            _ => String::new(),
+        },
         output: if has_output { run.output.text.clone() } else { String::new() },
         output_offset: run.output.offset,
     }

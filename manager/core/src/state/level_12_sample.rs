@@ -163,8 +163,14 @@ fn add_services(harness: &mut TestHarness) {
 }
 
 fn add_encryption(harness: &mut TestHarness) {
-    let data_path =
-        DataPathSpec { port: 4790, encrypted: true, wireguard_port: Some(51821), key_epoch: 3, mtu: None };
+    let data_path = DataPathSpec {
+        is_encryption_declined: false,
+        port: 4790,
+        encrypted: true,
+        wireguard_port: Some(51821),
+        key_epoch: 3,
+        mtu: None,
+    };
     harness.edit_cluster(|cluster| cluster.spec.data_path = data_path);
     for stage in [EncryptionStage::Connecting, EncryptionStage::LoweringMtu, EncryptionStage::On] {
         harness.change(Change::SetEncryption(Some(Encryption { stage, ..ENCRYPTION })));

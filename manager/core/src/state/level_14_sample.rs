@@ -99,7 +99,7 @@ fn source() -> Source {
     let (at, token) = (Timestamp(14), TokenDigest([14; 32]));
     let run = |(number, trigger, state)| Run {
         number,
-        request: RunRequest { trigger, overwrites_project_files: true },
+        request: RunRequest { trigger, overwrites_project_files: true, is_confirmed: false },
         commit: "1a2b".into(),
         subject: "Fix".into(),
         started_at: at,
@@ -138,6 +138,8 @@ fn source() -> Source {
         expiry: None,
     };
     Source {
+        untrusted_variables: Default::default(),
+        removed_variables: Default::default(),
         revision: 0,
         variables: Variables::from_iter([("TAG", "1")]),
         text: Some("services: {}".into()),

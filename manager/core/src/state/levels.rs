@@ -27,6 +27,11 @@ impl State {
         self.has_level(SINGLE_COPY_LEVEL)
     }
 
+    /// Returns whether the cluster's feature level has filtered ports, and records of variables and of the choice of encryption.
+    pub fn has_private_defaults(&self) -> bool {
+        self.has_level(SINGLE_COPY_LEVEL)
+    }
+
     /// Returns whether the cluster's feature level has volume records.
     pub(super) fn records_volumes(&self) -> bool {
         self.has_level(VOLUMES_LEVEL)

@@ -33,6 +33,8 @@ mod level_13_sample;
 #[cfg(test)]
 mod level_14_sample;
 #[cfg(test)]
+mod level_15_sample;
+#[cfg(test)]
 mod level_7_sample;
 #[cfg(test)]
 mod level_8_sample;

@@ -4,7 +4,7 @@
 
 use super::{
     AuditEvent, Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample, level_9_sample,
-    level_11_sample, level_12_sample, level_13_sample, level_14_sample,
+    level_11_sample, level_12_sample, level_13_sample, level_14_sample, level_15_sample,
 };
 use crate::testing::{TestHarness, network_in, node, service, stack};
 use proto::testing::StoredValue;
@@ -61,6 +61,7 @@ fn sample() -> State {
     level_12_sample::add(&mut harness);
     level_13_sample::add(&mut harness);
     level_14_sample::add(&mut harness);
+    level_15_sample::add(&mut harness);
     harness
         .edit_cluster(|cluster| cluster.spec.build_constraints = vec!["node.role==worker".parse().unwrap()]);
     harness.state
@@ -209,6 +210,9 @@ fn states_of_earlier_programs_are_read_whole() {
         }
         if level >= 14 {
             level_14_sample::assert_present(&state);
+        }
+        if level >= 15 {
+            level_15_sample::assert_present(&state);
         }
     }
 }

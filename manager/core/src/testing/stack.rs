@@ -9,7 +9,13 @@ use proto::model::{
 /// A stack without services.
 pub fn stack(name: &str) -> StackBuilder {
     let name = name.parse().expect("a valid name");
-    let spec = StackSpec { name, services: Vec::new(), networks: Vec::new(), payloads: Vec::new() };
+    let spec = StackSpec {
+        name,
+        services: Vec::new(),
+        networks: Vec::new(),
+        payloads: Vec::new(),
+        variables: Default::default(),
+    };
     StackBuilder(spec, Vec::new())
 }
 

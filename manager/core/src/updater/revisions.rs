@@ -4,6 +4,7 @@ use super::{
     begin::{as_large, begun, present_of},
     watched_image::gone_back,
 };
+use proto::model::{PortMode, PublishedPort};
 use proto::{
     convert::registry_of,
     model::{
@@ -177,6 +178,13 @@ fn restored(
     let loses_requests = !spec.is_routed() && spec.autoscale.as_ref().is_some_and(|by| by.follows_requests());
     if with_replicas || loses_requests {
         (spec.mode, spec.autoscale) = (target.spec.mode, target.spec.autoscale.clone());
+    }
+    // A rollback reopens no port that has become private.
+    let has_route = spec.is_routed();
+    for port in
+        spec.ports.iter_mut().filter(|it| it.mode == PortMode::Ingress && it.is_private_by_default(has_route))
+    {
+        port.is_filtered |= service.spec.ports.contains(&PublishedPort { is_filtered: true, ..*port });
     }
     // The same one is held once.
     let spec = if spec == *target.spec { target.spec.clone() } else { Arc::new(spec) };

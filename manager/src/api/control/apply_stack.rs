@@ -13,6 +13,7 @@ use crate::{
     rpc::status::{of_problems, of_propose, of_source, of_stack_denial},
     volume_backups::of_backup,
 };
+use manager_core::requests::{port_access, questions};
 use manager_core::{
     authz::{Proof, RequestedImage, check_implicit_volumes, note_volumes, scope_warning, set_scope},
     backups::declare_policies,
@@ -33,6 +34,7 @@ use manager_core::{
 };
 use proto::{
     convert::stack_contents,
+    error_detail::StatusExt,
     model::{
         BackupPolicy, Name, NetworkId, RegistryLogin, StackService, StackSpec, writers::COMPOSE_PROJECT_LABEL,
     },
@@ -100,6 +102,7 @@ impl ControlService {
             self.add_records(&mut plan, &request)?;
             self.authorize_release(&plan)?;
             check_volumes(&plan.before, &plan.started.whole, &request.rest.external_volumes)?;
+            confirm(&mut plan, &request)?;
             if self.check_on_nodes(&plan, &request, &mut checks).await? {
                 continue;
             }
@@ -154,6 +157,10 @@ impl ControlService {
             note_volumes(spec, present.as_deref(), self.person());
             set_scope(state, spec, self.person());
         }
+        port_access::close(state, &mut spec);
+        if !state.has_private_defaults() {
+            spec.variables = Default::default();
+        }
         // Even a request that changes nothing reveals the stack in its response.
         if self.store.author().is_some_and(|author| !author.has_stack(&spec.name)) {
             return Err(Status::permission_denied(format!("stack {} is outside your stacks", spec.name)));
@@ -198,9 +205,18 @@ impl ControlService {
         let replaced = rest.replaced_services.iter().filter_map(|name| name.parse().ok()).collect();
         let snapshot =
             manager_core::backups::before_release(&state, stack.as_str(), Clock::wall(), &mut RandomIds);
-        let deployment =
+        let mut deployment =
             Deployment { spec, contents, logins, origin, options: request.options, replaced, snapshot };
-        let started = deploy(&state, deployment, &ids, self.clock.now()).map_err(of_refusals)?;
+        let started = loop {
+            let started = deploy(&state, deployment.clone(), &ids, self.clock.now()).map_err(of_refusals)?;
+            let known = deployment.replaced.len();
+            deployment
+                .replaced
+                .extend(manager_core::releases::restarted_dependents(&request.spec, &started.whole.changes));
+            if deployment.replaced.len() == known {
+                break started;
+            }
+        };
         if started.needs_snapshot {
             warnings.extend(manager_core::backups::release_omissions(&state, stack.as_str()));
         }
@@ -337,6 +353,22 @@ impl ControlService {
         }
         Ok(changes)
     }
+}
+
+/// Fails if the deployment has effects that the request does not confirm. A dry run that confirms them shows them.
+fn confirm(plan: &mut Plan, request: &StackRequest) -> Result<(), Status> {
+    let (whole, rest) = (&plan.started.whole, &request.rest);
+    let Some(stack) = whole.state.stack(whole.stack) else { return Ok(()) };
+    // The stack has no record of its variables until the upgrade is final.
+    let variables = request.spec.variables.clone().unwrap_or_default().into();
+    let spec = StackSpec { variables, ..StackSpec::clone(&stack.spec) };
+    let questions = questions::of(&plan.before, &spec, rest.text.as_ref(), &whole.changes);
+    if !questions.is_empty() && !rest.is_confirmed {
+        return Err(Status::failed_precondition(questions.join("; "))
+            .with_reason(wire::ErrorReason::ConfirmationRequired));
+    }
+    plan.warnings.extend(questions.into_iter().filter(|_| rest.dry_run));
+    Ok(())
 }
 
 /// Lets the dry run of a takeover use the cluster networks of the Compose project, which its client removes before it deploys.

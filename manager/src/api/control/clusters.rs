@@ -109,6 +109,7 @@ impl ControlService {
 fn described(state: &State, hub: &Hub) -> Result<wire::Cluster, Status> {
     let cluster = cluster_of(state)?;
     let mut described = wire::Cluster::from(&*cluster);
+    described.needs_encryption_choice = manager_core::encryption::needs_choice(state);
     described.root_identifier = pki::key_id(&cluster.root_ca.cert_pem);
     described.encryption = hub.encryption_status(state);
     if let (Some(rotation), Some(progress)) = (&mut described.root_rotation, root_rotation::progress(state)) {

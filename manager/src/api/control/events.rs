@@ -36,6 +36,7 @@ impl ControlService {
         let watch = Watch {
             reader,
             after: after.unwrap_or(0),
+            is_viewer: self.person().is_some_and(|user| user.level < proto::model::UserRole::Operator),
             until: until.map(Timestamp),
             clock: self.clock,
             leadership: self.leadership.clone(),
@@ -52,6 +53,7 @@ struct Watch {
     reader: Reader,
     /// What happened up to this version of the state is known already.
     after: u64,
+    is_viewer: bool,
     until: Option<Timestamp>,
     clock: Clock,
     leadership: Leadership,
@@ -82,18 +84,20 @@ impl Watch {
         Ok(match next {
             Next::Missed => Some(ClusterEvents { at: clock.now().0, missed: true, ..Default::default() }),
             Next::Moment(moment) if until.is_some_and(|until| moment.at > until) => None,
-            Next::Moment(moment) => Some(message(&moment, self.after)),
+            Next::Moment(moment) => Some(message(&moment, self.after, self.is_viewer)),
         })
     }
 }
 
 /// A moment's events without those that are known.
-fn message(moment: &Moment, after: u64) -> ClusterEvents {
+fn message(moment: &Moment, after: u64, is_viewer: bool) -> ClusterEvents {
     let event = |event: &ClusterEvent| wire::ClusterEvent {
         r#type: event.kind.to_string(),
         action: event.action.to_string(),
         id: event.id.clone(),
-        attributes: event.attributes().into_iter().collect(),
+        attributes: if is_viewer { event.public_attributes() } else { event.attributes() }
+            .into_iter()
+            .collect(),
     };
     let events = moment.events.iter().filter(|event| event.version > after).map(event).collect();
     ClusterEvents { at: moment.at.0, version: moment.version, events, missed: false }

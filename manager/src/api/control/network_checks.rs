@@ -3,12 +3,12 @@
 use super::ControlService;
 use crate::rpc::status::of_find;
 use futures::future::join_all;
-use manager_core::{queries::find, state::State};
+use manager_core::{networks, queries::find, state::State};
 use proto::{
     model::{NetworkId, Node},
     wire::{CheckNetworksRequest, CheckNetworksResponse, CheckedNode, NetworkFinding},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tonic::{Request, Status};
 
 impl ControlService {
@@ -17,7 +17,16 @@ impl ControlService {
         &self,
         request: Request<CheckNetworksRequest>,
     ) -> Result<CheckNetworksResponse, Status> {
-        let (state, name) = (self.state().await?, request.into_inner().network);
+        let (state, CheckNetworksRequest { network: name, only_occupied_ports }) =
+            (self.state().await?, request.into_inner());
+        if only_occupied_ports {
+            return Ok(CheckNetworksResponse { nodes: self.occupied_ports(&state).await });
+        }
+        if self.person().is_some_and(|user| !user.stacks.is_empty()) {
+            return Err(Status::failed_precondition(
+                "a user who is limited to stacks cannot check networks: ask an admin",
+            ));
+        }
         let network = match name.as_str() {
             "" => None,
             name => Some(find::network(&state, name).map_err(of_find)?.id),
@@ -31,6 +40,23 @@ impl ControlService {
             takes_part.then(|| self.check_node(&state, node, network, expected))
         });
         Ok(CheckNetworksResponse { nodes: join_all(checks).await })
+    }
+
+    /// Returns the nodes on which host processes hold ingress ports of the services in `state`.
+    async fn occupied_ports(&self, state: &State) -> Vec<CheckedNode> {
+        let Some(ingress) = networks::ingress(state).map(|it| it.id) else { return Vec::new() };
+        let ports = state.services().flat_map(|service| networks::ports::of_every_node(service));
+        let ports =
+            BTreeSet::from_iter(ports.filter_map(|it| Some(format!("{}/{}", it.published?, it.protocol))));
+        let mut nodes =
+            join_all(state.nodes().map(|node| self.check_node(state, node, Some(ingress), Vec::new()))).await;
+        nodes.retain_mut(|node| {
+            let occupied =
+                node.networks.drain(..).flat_map(|it| it.occupied_ports).filter(|port| ports.contains(port));
+            node.networks = vec![NetworkFinding { occupied_ports: occupied.collect(), ..Default::default() }];
+            !node.networks[0].occupied_ports.is_empty()
+        });
+        nodes
     }
 
     async fn check_node(

@@ -1,7 +1,8 @@
-//! Redaction of credentials in responses. Only admins see the passwords of volumes, and viewers do not see the password hashes of
-//! routes. Operators do, because they send them back in updates.
+//! Redaction of credentials in responses. Only admins see the passwords of volumes. Viewers see neither the values of variables nor
+//! the password hashes of routes. Operators do, because they send them back in updates.
 
 use proto::{
+    hidden_values,
     model::{User, UserRole, mount_passwords::shown_value},
     wire::{self, ServiceSpec},
 };
@@ -18,6 +19,9 @@ pub(in crate::api) trait RedactPasswords {
         let lists = self.specs().into_iter().filter_map(|spec| spec.routes.as_mut());
         lists.flat_map(|routes| &mut routes.list).collect()
     }
+
+    /// Removes the content of a config that has the value of a variable.
+    fn hide_content(&mut self) {}
 }
 
 /// Returns a response as the caller may read it; `None` is root or a manager.
@@ -27,11 +31,25 @@ pub(in crate::api) fn shown<T: RedactPasswords>(mut answer: T, caller: Option<&U
     }
     if caller.is_some_and(|person| person.level < UserRole::Operator) {
         answer.routes().into_iter().for_each(hide_hashes);
+        answer.specs().into_iter().for_each(hide_values);
+        answer.hide_content();
     }
     answer
 }
 
+/// Commands are always hidden, because other clients than Shoal's do not list their substitutions.
+fn hide_values(spec: &mut ServiceSpec) {
+    let fields = format!("{} {}", hidden_values::COMMANDS, hidden_values::substituted(spec));
+    hidden_values::hide(spec, &fields);
+}
+
 fn hide_hashes(route: &mut wire::Route) {
+    // They often authenticate the proxy to the task.
+    route
+        .request_headers
+        .values_mut()
+        .filter(|it| !it.is_empty())
+        .for_each(|value| hidden_values::HIDDEN.clone_into(value));
     for line in route.basic_auth.iter_mut().flat_map(|auth| &mut auth.users) {
         *line = format!("{}:***", line.split_once(':').map_or("", |(user, _)| user));
     }
@@ -63,6 +81,22 @@ macro_rules! of_parts {
 impl RedactPasswords for ServiceSpec {
     fn specs(&mut self) -> Vec<&mut ServiceSpec> {
         vec![self]
+    }
+}
+
+impl RedactPasswords for wire::Payload {
+    fn hide_content(&mut self) {
+        let is_substituted =
+            self.spec.as_ref().is_some_and(|it| it.labels.contains_key(hidden_values::SUBSTITUTED_LABEL));
+        if let Some(content) = self.content.as_mut().filter(|_| is_substituted) {
+            content.data = hidden_values::HIDDEN.into();
+        }
+    }
+}
+
+impl RedactPasswords for wire::ListPayloadsResponse {
+    fn hide_content(&mut self) {
+        self.payloads.iter_mut().for_each(RedactPasswords::hide_content);
     }
 }
 
@@ -103,11 +137,9 @@ of_others! {
     ListMovesResponse
     ListNetworksResponse
     ListNodesResponse
-    ListPayloadsResponse
     ListRegistryLoginsResponse
     Network
     Node
-    Payload
     RebalanceResponse
     RemoveNetworkResponse
     RemoveNodeResponse

@@ -47,18 +47,19 @@ impl ControlService {
         &self,
         request: Request<RemoveStackRequest>,
     ) -> Result<RemoveStackResponse, Status> {
-        let name = request.into_inner().stack;
+        let RemoveStackRequest { stack: name, variables } = request.into_inner();
         loop {
             let state = self.state().await?;
             // A source's name takes precedence over the prefix of another stack's ID.
-            if let Some(removal) = self.source_removal(&state, &name) {
+            if let Some(removal) = self.source_removal(&state, &name, variables) {
                 match self.store.propose(removal).await {
                     Err(ProposeError::Refused(refusal)) if came_first(&refusal) => continue,
                     outcome => return outcome.map(|_| RemoveStackResponse::default()).map_err(of_propose),
                 }
             }
             let found = find::stack(&state, &name).map_err(of_find)?;
-            let removed = stack::remove(&state, found, self.clock.now()).map_err(of_refusals)?;
+            let removed =
+                stack::remove_with(&state, found, variables, self.clock.now()).map_err(of_refusals)?;
             match self.store.propose(removed.transaction).await {
                 Ok(_) => {
                     info!(stack = %found.id, "stack removed");
@@ -82,12 +83,12 @@ impl ControlService {
     }
 
     /// Returns the removal of a source whose stack was never deployed.
-    fn source_removal(&self, state: &State, stack: &str) -> Option<Transaction> {
+    fn source_removal(&self, state: &State, stack: &str, variables: bool) -> Option<Transaction> {
         let name = stack
             .parse()
             .ok()
             .filter(|name| sources::is_visible(self.person(), name) && state.stack_named(name).is_none())?;
-        let mut changes = vec![stack::remove_source(state, &name)?];
+        let mut changes = vec![stack::remove_source(state, &name, variables)?];
         let objects = vec![format!("the source of stack {name}")];
         changes.extend(self.store.author().and_then(|author| author.deed(state, objects)));
         Some(Transaction::of(changes))

@@ -45,7 +45,7 @@ pub(super) const RULES: &[Rule] = &[
     rule("/shoal.v1.Control/RemoveNetwork", Who::Operator, ServedBy::Leader).by_stack(),
     rule("/shoal.v1.Control/ConnectTask", Who::Operator, ServedBy::Leader).by_stack(),
     rule("/shoal.v1.Control/DisconnectTask", Who::Operator, ServedBy::Leader).by_stack(),
-    read("/shoal.v1.Control/CheckNetworks", Who::Viewer, ServedBy::Leader),
+    read("/shoal.v1.Control/CheckNetworks", Who::Viewer, ServedBy::Leader).by_stack(),
     rule("/shoal.v1.Control/CreatePayload", Who::Operator, ServedBy::Leader).by_stack(),
     read("/shoal.v1.Control/ListPayloads", Who::Viewer, ServedBy::Leader).by_stack(),
     read("/shoal.v1.Control/GetPayload", Who::Viewer, ServedBy::Leader).by_stack(),

@@ -28,6 +28,7 @@ impl From<&DataPathSpec> for wire::DataPathSpec {
             encrypted: spec.encrypted,
             wireguard_port: spec.wireguard_port.map_or(0, u32::from),
             key_epoch: spec.key_epoch,
+            is_encryption_declined: spec.is_encryption_declined,
             mtu: Some(spec.mtu.map_or(0, u32::from)),
         }
     }
@@ -57,6 +58,7 @@ pub(super) fn read(wire: wire::DataPathSpec, problems: &mut Problems) -> DataPat
         encrypted: wire.encrypted,
         wireguard_port: in_range(field::WIREGUARD_PORT, wire.wireguard_port, 1),
         key_epoch: wire.key_epoch,
+        is_encryption_declined: wire.is_encryption_declined,
         mtu: in_range(field::DATA_PATH_MTU, wire.mtu(), path_mtu_min(wire.encrypted, false)),
     }
 }

@@ -26,6 +26,11 @@ pub struct PayloadUse {
     pub mode: u32,
 }
 
+impl PayloadUse {
+    /// The owner or group that stands for the container's. `chown` ignores it, so an older node leaves the file to root.
+    pub const CONTAINER_USER: u32 = u32::MAX;
+}
+
 /// Says why a container can't find a file there.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadTargetError {

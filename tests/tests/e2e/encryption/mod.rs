@@ -27,7 +27,7 @@ pub(crate) const SECOND_PORT: u16 = 51820;
 fn a_live_cluster_turns_encryption_on_and_off_without_resetting_a_connection() -> Result<()> {
     let cluster = TestCluster::standalone_with(1, 2, &[])?;
     diagnose(&cluster, || {
-        form(&cluster, &format!("--data-path-port {CUSTOM_PORT}"))?;
+        form(&cluster, &format!("--encrypt=false --data-path-port {CUSTOM_PORT}"))?;
         let traffic = Traffic::start(&cluster)?;
         traffic.capture()?.expect_clear(CUSTOM_PORT, &MARKERS)?;
         rejected(&cluster, "network create -o encrypted private", "shoal swarm update --encrypt")?;
@@ -75,7 +75,7 @@ fn a_live_cluster_turns_encryption_on_and_off_without_resetting_a_connection() -
 fn an_encrypted_cluster_sends_nothing_in_clear_through_restarts_and_a_key_rotation() -> Result<()> {
     let cluster = TestCluster::standalone_with(1, 2, &[])?;
     diagnose(&cluster, || {
-        form(&cluster, &format!("--encrypt --data-path-port {CUSTOM_PORT}"))?;
+        form(&cluster, &format!("--data-path-port {CUSTOM_PORT}"))?;
         let capture = Capture::start(&cluster)?;
         let traffic = Traffic::start(&cluster)?;
         traffic.survived("the start")?;

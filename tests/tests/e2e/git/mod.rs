@@ -187,7 +187,7 @@ fn a_repository_is_deployed_on_push_and_reaches_only_its_stack() -> Result<()> {
         server.authorize(key)
     })?;
     let stderr = String::from_utf8_lossy(&output.stderr);
-    let expected = ["Pinned the host key", "variable COLOR is not set", "run 1 of stack app failed"];
+    let expected = ["Pinned the host key", "PASSWORD", "run 1 of stack app failed"];
     ensure!(!output.status.success() && expected.iter().all(|it| stderr.contains(it)), "{stderr}");
     await_output(&cluster, "stack ls", &["not deployed, run 1 failed"])?;
     shoal(&cluster, "stack env set app COLOR=teal PASSWORD=hunter22")?;
@@ -196,7 +196,12 @@ fn a_repository_is_deployed_on_push_and_reaches_only_its_stack() -> Result<()> {
     );
     ensure!(shoal(&cluster, "stack env ls app")? == "COLOR\nPASSWORD");
     let preview = shoal(&cluster, "stack env set --dry-run app COLOR=plum")?;
-    ensure!(preview.contains("~ variable COLOR\n") && preview.contains(r#""teal" -> "plum""#), "{preview}");
+    ensure!(
+        preview.contains("~ variable COLOR\n")
+            && preview.contains(r#"Env.COLOR: "***""#)
+            && !preview.contains("plum"),
+        "{preview}"
+    );
 
     server.copy.write("app/.env", "COLOR=tracked\nSIZE=9")?;
     server
@@ -241,6 +246,7 @@ fn a_repository_is_deployed_on_push_and_reaches_only_its_stack() -> Result<()> {
     shoal(&cluster, "stack rm app")?;
     ensure!(call_webhook(&cluster, &webhook)? == 404);
     ensure!(shoal(&cluster, "stack ls -q")?.is_empty());
+    ensure!(shoal(&cluster, "stack env ls app")?.contains("PASSWORD"));
     shoal(&cluster, "secret rm wiki_key")?;
     shoal(&cluster, "swarm update --dashboard none")?;
     drop(server);

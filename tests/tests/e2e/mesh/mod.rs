@@ -80,6 +80,7 @@ fn a_server_at_its_host_names_address_passes_probes_and_answers_both_families() 
     cluster.load_busybox()?;
     cluster.shoal(&["network", "create", "front"])?;
     let options = "8080:80 --publish published=8081,target=80,mode=host --network front --stop-grace-period 1s \
+                   --label shoal.allow.80=0.0.0.0/0,::/0 \
                    --constraint node.hostname==w1 --health-probe tcp=80,interval=200ms,retries=100 test:1 sh -c";
     let options: Vec<&str> = options.split_whitespace().collect();
     let serve = "exec httpd -f -h /etc -p $(hostname -i | cut -d' ' -f1):80";

@@ -33,7 +33,7 @@ fn one_certificate_is_issued_although_the_leader_is_killed_at_each_step_of_the_o
     let cluster = prepare(TestCluster::start(3, 0)?)?;
     diagnose(&cluster, || {
         let pebble = Pebble::start(&cluster, DAY, 80)?;
-        create(&cluster, "web", "--route shop.example:8080")?;
+        create(&cluster, "web", "-d --route shop.example:8080")?;
         let proxies = await_proxies(&cluster, 3)?;
         let client = Client::new(&cluster, &pebble.root_pem)?;
 
@@ -74,12 +74,14 @@ services:
       - {host: www.shop.test, redirect: 'https://shop.example'}
 ";
 
-/// Deploys a stack, and checks that the output has all the fragments.
+/// Deploys a stack, and checks that the output has all the fragments, and that it fails for a missing certificate.
 fn deploy(cluster: &TestCluster, compose: &str, fragments: &[&str]) -> Result<()> {
     let output =
         cluster.run("m1", &["stack", "deploy", "-c", &write(cluster, "compose.yaml", compose)?, "shop"])?;
     let text = String::from_utf8(output.stderr)?;
-    let is_expected = output.status.success() && fragments.iter().all(|fragment| text.contains(fragment));
+    let is_live = !fragments.iter().any(|it| it.contains("has no certificate"));
+    let is_expected =
+        output.status.success() == is_live && fragments.iter().all(|fragment| text.contains(fragment));
     ensure!(is_expected, "expected {fragments:#?}, got {}:\n{text}", output.status);
     Ok(())
 }
@@ -165,7 +167,7 @@ fn a_short_lived_certificate_is_renewed_in_time_and_an_expiry_is_reported() -> R
         let client = Client::new(&cluster, &pebble.root_pem)?;
         let expiring = Authority::new()?.issue("old.example", 1, Duration::from_secs(25))?;
         shoal(&cluster, &format!("secret create old {}", write(&cluster, "old.pem", &expiring.bundle())?))?;
-        create(&cluster, "web", "--route shop.example:8080 --route old.example:8080,tls-secret=old")?;
+        create(&cluster, "web", "-d --route shop.example:8080 --route old.example:8080,tls-secret=old")?;
         await_proxies(&cluster, 1)?;
         shoal(&cluster, ACCEPT_TERMS)?;
         client.await_status("https://shop.example/", 200)?;

@@ -40,7 +40,7 @@ fn a_wildcard_is_issued_through_a_leader_change_and_a_lost_node_leaves_the_zone(
 fn check_wildcard(cluster: &TestCluster, bind: &Bind, pebble: &Pebble) -> Result<()> {
     pebble.gate.set(Mode::HoldRequest("/chalZ/"));
     shoal(cluster, "swarm update --acme-accept-terms --acme-wildcard *.apps.shop.example")?;
-    create(cluster, "web", "--route pr-1.apps.shop.example:8080 --route pr-2.apps.shop.example:8080")?;
+    create(cluster, "web", "-d --route pr-1.apps.shop.example:8080 --route pr-2.apps.shop.example:8080")?;
     cluster
         .wait_until("the leader requests the validation", SOON, || Ok(pebble.gate.held_client().is_some()))?;
     ensure!(bind.records("TXT", CHALLENGE)?.len() == 2, "the record is not published before the validation");

@@ -92,7 +92,11 @@ fn the_example_runs_in_one_vpc_behind_nat() -> Result<()> {
     let [one, _two] = &[site.server("one", &["10.0.1."])?, site.server("two", &["10.0.2."])?];
     one_to_one_nat(&site, ["10.0.1.10", "10.0.2.10"], false)?;
     one.install()?;
-    one.expect("shoal swarm init; shoal node add ssh://root@10.0.2.10", 0, &["is ready as a worker"])?;
+    one.expect(
+        "shoal swarm init --default-addr-pool 10.0.0.0/8; shoal node add ssh://root@10.0.2.10",
+        0,
+        &["is ready as a worker"],
+    )?;
     deploy_example(&site, one)?;
     expect_example(&site, &PUBLIC)?;
     let subnets =

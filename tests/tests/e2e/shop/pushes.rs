@@ -113,7 +113,11 @@ fn break_a_migration(shop: &Shop<'_>, copy: &WorkingCopy) -> Result<()> {
     )?;
     let commit = copy.push("Add the stock")?;
     await_run(cluster, "shop", &commit, "failed")?;
-    await_output(cluster, "alert ls --format json", &["source/shop", &commit[..8], "no_such_type"])?;
+    await_output(
+        cluster,
+        "alert ls --format json",
+        &["source/shop", &commit[..8], "service shop_migrate did not converge"],
+    )?;
     cluster.wait_until("only the old tasks run", SOON, || Ok(shop.tasks()? == before))?;
     copy.git(&["revert", "--no-commit", "HEAD"])?;
     await_run(cluster, "shop", &copy.push("Revert the stock")?, "succeeded")?;

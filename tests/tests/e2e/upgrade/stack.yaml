@@ -24,7 +24,7 @@ services:
     image: example:1
     x-routes: [{host: shop.example.com, port: 8080, tls-secret: tls}]
     networks: {private: {aliases: [www]}}
-    secrets: [{source: tls, target: bundle, mode: 0400}]
+    secrets: [{source: tls, target: bundle, uid: "0", mode: 0400}]
     volumes: ["data:/data"]
     tmpfs: [/scratch]
     stop_grace_period: 5s

@@ -80,6 +80,7 @@ mod tests {
             by_hand: BTreeMap::new(),
             holds: false,
             route_ports: [8000].into(),
+            allowed_clients: Default::default(),
             edge: false,
         }
     }

@@ -21,7 +21,7 @@ impl Guard {
     }
 
     /// Renders the link groups of all uplinks and bridges as an nftables range.
-    pub(super) fn link_groups() -> String {
+    pub(crate) fn link_groups() -> String {
         format!("{LINK_GROUP}-{}", Self { ipv4: true, ipv6: true }.link_group())
     }
 

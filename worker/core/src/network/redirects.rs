@@ -23,7 +23,8 @@ pub const TABLE: &str = "shoal-ports";
 pub struct Exposure {
     /// Without a redirect, the first address of a family receives all clients of that family.
     addresses: Vec<IpAddr>,
-    /// The container's ports, and whether IPv6 clients can arrive at each.
+    /// The container's ports, and whether each is published on IPv6 explicitly. Only then are IPv6 clients relayed, because the
+    /// server sees a private address instead of theirs.
     ports: BTreeMap<PortKey, bool>,
     /// The network from whose sandbox relays connect; `None` is the node-local one.
     pub relay_network: Option<NetworkId>,
@@ -63,7 +64,12 @@ impl Exposure {
             exposure.relay_network = exposure.addresses.is_empty().then_some(table.info.id);
             exposure.addresses.extend(table.info.addresses(endpoint.number));
             for port in &service.ports {
-                exposure.add(PortKey { protocol: port.protocol.into(), port: port.target }, port.host_ip);
+                // A port at both `0.0.0.0` and `::` has no host address, and a list that admits everyone.
+                let mut allowed = service.allowed_clients.get(&port.target.get()).into_iter().flatten();
+                let everyone = allowed.find(|it| it.addr().is_ipv6() && it.prefix_len() == 0);
+                let key = PortKey { protocol: port.protocol.into(), port: port.target };
+                exposure.add(key, port.host_ip);
+                exposure.ports.extend(everyone.map(|_| (key, true)));
             }
             for port in service.route_ports.iter().copied().filter_map(NonZeroU16::new) {
                 // Proxies connect over IPv4.
@@ -74,7 +80,7 @@ impl Exposure {
     }
 
     fn add(&mut self, port: PortKey, host_ip: Option<HostIp>) {
-        *self.ports.entry(port).or_default() |= host_ip.is_none_or(|it| it.net().addr().is_ipv6());
+        *self.ports.entry(port).or_default() |= host_ip.is_some_and(|it| it.net().addr().is_ipv6());
     }
 
     /// Returns the container's ports.
@@ -166,13 +172,14 @@ mod tests {
             ("10.0.1.5 fd01::5", [dnat("10.0.1.5"), dnat("fd01::5")]),
             ("127.0.0.1 ::1 fe80::5 224.0.0.251", [None, None]),
         ] {
-            assert_eq!(redirects(Protocol::Tcp, None, bound), expected, "{bound}");
+            assert_eq!(redirects(Protocol::Tcp, "::".parse().ok(), bound), expected, "{bound}");
         }
     }
 
     #[test]
     fn sctp_and_ports_without_ipv6_clients_get_no_relay() {
-        assert_eq!(redirects(Protocol::Sctp, None, "0.0.0.0"), [None, None]);
+        assert_eq!(redirects(Protocol::Sctp, "::".parse().ok(), "0.0.0.0"), [None, None]);
+        assert_eq!(redirects(Protocol::Tcp, None, "0.0.0.0"), [None, None]);
         assert_eq!(redirects(Protocol::Tcp, Some(HostIp::ANY_IPV4), "0.0.0.0"), [None, None]);
     }
 }

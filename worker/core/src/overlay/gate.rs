@@ -9,6 +9,7 @@ use std::net::Ipv4Addr;
 use ipnet::IpNet;
 
 use super::challenge;
+use super::port_filter::PortFilter;
 use super::rules::Rules;
 use crate::edge::forwarded::LOOPBACK_ALIAS;
 use crate::network::nft_table::Table;
@@ -28,6 +29,8 @@ pub struct Gate {
     pub ipv6: bool,
     /// The published ports.
     pub ports: BTreeSet<Opening>,
+    /// The clients that they and the host-mode ports admit.
+    pub filter: PortFilter,
 }
 
 impl Gate {
@@ -43,6 +46,7 @@ impl Gate {
             hidden: rules.sides.iter().map(|side| side.pool).chain(own).collect(),
             ipv6: rules.sides.iter().any(|side| side.router.is_ipv6()),
             ports: mesh.openings().collect(),
+            filter: PortFilter::default(),
         })
     }
 
@@ -72,6 +76,7 @@ impl Gate {
             // The sandbox begins nothing; neighbour discovery is not tracked.
             &[format!("ct state new,invalid iifname {uplink:?} drop")],
         );
+        self.filter.add_to(&mut table);
         let (chain, hook, rules) = challenge::chain();
         table.chain(chain, Some(hook), &rules);
         table.finish()

@@ -51,6 +51,7 @@ pub mod mesh;
 pub mod names;
 mod parts;
 pub mod plan;
+pub mod port_filter;
 pub mod probes;
 pub mod proxy_access;
 pub mod rules;

@@ -88,6 +88,7 @@ pub(super) fn service(index: u8, vip: u32, endpoints: &[(u32, u8, bool)]) -> Net
         by_hand: Default::default(),
         holds: false,
         route_ports: [].into(),
+        allowed_clients: Default::default(),
         edge: false,
     }
 }

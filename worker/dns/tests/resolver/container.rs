@@ -123,6 +123,7 @@ pub fn names(tasks: u32) -> Arc<Names> {
         by_hand: Default::default(),
         holds: false,
         route_ports: [].into(),
+        allowed_clients: Default::default(),
         edge: false,
     };
     let mut table = NetworkTable::new(info);

@@ -238,6 +238,7 @@ fn service(index: u32, endpoints: BTreeMap<TaskId, NetworkEndpoint>) -> NetworkS
         by_hand: BTreeMap::new(),
         holds: false,
         route_ports: [].into(),
+        allowed_clients: Default::default(),
         edge: false,
     }
 }

@@ -32,8 +32,8 @@ use crate::repairs::Journal;
 
 pub(crate) use device::remove_device;
 pub use error::DataPathError;
+pub use support::check_encryption;
 pub(crate) use support::is_userspace_needed;
-pub use support::{check_encryption, has_kernel_wireguard};
 pub(crate) use underlay::Underlay;
 
 /// A node's WireGuard key.

@@ -24,12 +24,6 @@ pub async fn check_encryption(data_path_addr: Option<IpAddr>) -> Result<(), Data
     LinkMtus::read(&host).await?.link(address).await.map_or(Ok(()), |link| check_link(address, link.mtu))
 }
 
-/// Returns whether the kernel can create WireGuard devices.
-pub async fn has_kernel_wireguard() -> Result<bool, DataPathError> {
-    let scratch = Namespace::temporary().await?;
-    Ok(add_kernel_link(&Links::of(&scratch).await?, &scratch).await?)
-}
-
 /// Returns whether WireGuard must run in userspace, and fails if it cannot run at all. It may leave a link in `scratch`.
 pub(crate) async fn is_userspace_needed(scratch: &Namespace) -> Result<bool, DataPathError> {
     if add_kernel_link(&Links::of(scratch).await?, scratch).await? {

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use proto::model::{NetworkTable, NodeId};
 use tracing::info;
 use worker_core::network::{ConntrackQuery, Flow, Opening, PairEnd, UplinkAddresses, Wiring};
 use worker_core::overlay::mesh::{ANSWER_MARK, ANSWERS_TABLE};
 use worker_core::overlay::names::UPLINK;
+use worker_core::overlay::port_filter::PortFilter;
 use worker_core::overlay::{Gate, Rules};
 
 use crate::conntrack;
@@ -48,9 +50,15 @@ pub(crate) async fn uplink(
 }
 
 /// Returns the gate that goes with a sandbox's rules; `None` for other networks than the ingress network.
-pub(crate) fn gate(ground: Ground<'_>, rules: &Rules) -> Result<Option<Gate>, OverlayFault> {
+pub(crate) fn gate(
+    ground: Ground<'_>,
+    rules: &Rules,
+    table: &NetworkTable,
+    me: NodeId,
+) -> Result<Option<Gate>, OverlayFault> {
     let node = ground.config.node().map_err(boxed)?;
-    Ok(Gate::to(rules, node, &ground.host.subnets))
+    Ok(Gate::to(rules, node, &ground.host.subnets)
+        .map(|gate| Gate { filter: PortFilter::of(table, me), ..gate }))
 }
 
 /// A gate that the host has.

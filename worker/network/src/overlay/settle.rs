@@ -205,7 +205,7 @@ impl Overlay {
             sandbox.settle_links(&table.info, &plan.desired().kernel).await.map_err(failed)?;
         }
         // Last: a port is never handed to a sandbox that does not know it yet.
-        if let Some(gate) = mesh::gate(ground, &plan.desired().rules).map_err(failed)? {
+        if let Some(gate) = mesh::gate(ground, &plan.desired().rules, table, node).map_err(failed)? {
             let (gate, change) = mesh::load_gate(ground, self.gate.take(), gate).await.map_err(failed)?;
             done += usize::from(change.is_some());
             self.journal.note(&network, &change.unwrap_or_default());

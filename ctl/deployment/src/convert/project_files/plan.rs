@@ -302,7 +302,9 @@ impl Planner<'_> {
             Location::Sent if is_missing && label(new, DIGEST_LABEL).is_none() => nowhere(),
             Location::Volume(root) if survey.cluster.has_host_access && !survey.cluster.paths.contains_key(root) => {
                 let Some(failure) = survey.cluster.failures.first() else { return };
-                format!("becomes a volume, but node {} could not be checked for its data: {}", failure.hostname, failure.error)
+                let (node, cause) = (&failure.hostname, &failure.error);
+                let message = format!("becomes a volume, but node {node} could not be checked for its data: {cause}; try again");
+                return self.plan.fail(&mount.path, &message);
             }
             Location::Volume(root) if is_new && *root != mount.path.value && !survey.nodes_with_data(source).is_empty() => {
                 format!("must exist in volume {source}, which holds the data of {root}: create it there with `shoal exec`")

@@ -267,7 +267,11 @@ fn a_writable_path_is_not_updated_until_the_node_with_its_volume_responds() {
     let mut fixture = Fixture::new();
     fixture.cluster.failures.push(NodeFailure { hostname: "b".into(), ..Default::default() });
     let (before, first) = fixture.deploy(WRITABLE);
-    assert!(warns(&first, "./site becomes a volume, but node b could not be checked"));
+    assert!(
+        first.report.errors()[0]
+            .to_string()
+            .contains("./site becomes a volume, but node b could not be checked")
+    );
     assert!(fixture.deploy(WRITABLE).1.report.warnings().is_empty());
     fs::write(fixture.path("site/page"), "two").unwrap();
     let (after, plan) = fixture.deploy(WRITABLE);

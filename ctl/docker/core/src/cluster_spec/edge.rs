@@ -121,6 +121,7 @@ impl DataPath {
             wireguard_port: self.wire_guard_port.unwrap_or(present.wireguard_port),
             key_epoch: self.key_epoch.unwrap_or(present.key_epoch),
             mtu: self.mtu.or(present.mtu),
+            is_encryption_declined: present.is_encryption_declined,
         }
     }
 }

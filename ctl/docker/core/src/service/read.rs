@@ -200,6 +200,7 @@ impl Port {
             words::read(&words::TRAFFICS, |traffic| words::port_traffic(traffic).unwrap_or("cluster"), &word)
         });
         wire::PublishedPort {
+            is_filtered: false,
             protocol: problems.take("EndpointSpec.Ports.Protocol", protocol).unwrap_or_default().into(),
             published: self.published_port,
             target: self.target_port,

@@ -224,7 +224,7 @@ impl Takeover {
         let (client, stack) = (session.client().await?, &self.stack);
         if self.may_be_applied && stack_exists(&client, stack).await? {
             session.printer.note(&format!("Removing stack {stack}, and waiting for its tasks to stop"));
-            let request = RemoveStackRequest { stack: stack.clone() };
+            let request = RemoveStackRequest { stack: stack.clone(), variables: false };
             client.control().remove_stack(request).await.map_err(CliError::cluster)?;
             // The managers do not wait for the tasks of a node that they consider down.
             while stack_exists(&client, stack).await? || runs_tasks(&client, stack).await? {

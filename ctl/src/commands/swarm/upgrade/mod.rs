@@ -243,6 +243,7 @@ impl Upgrade<'_> {
         if self.args.dry_run {
             return Ok(self.session.printer.line("Dry run: the upgrade can be finalized.")?);
         }
+        let encrypt = super::encryption::choose(self.session, &self.cluster, self.args.encrypt)?;
         // The managers are last, so that every node supports the cluster's new level.
         for id in self.in_order().await? {
             let member = self.members.get_mut(&id).expect("the order has only members");
@@ -259,10 +260,15 @@ impl Upgrade<'_> {
             Ok((level < FEATURE_LEVEL).then(|| format!("the cluster still has feature level {level}")))
         };
         recovery::wait(self.session, &mut self.client, "the leader", unmet).await?;
-        Ok(self
-            .session
+        self.session
             .printer
-            .line(&format!("The upgrade is final: the cluster has feature level {FEATURE_LEVEL}."))?)
+            .line(&format!("The upgrade is final: the cluster has feature level {FEATURE_LEVEL}."))?;
+        match encrypt {
+            Some(encrypt) => {
+                super::encryption::apply(self.session, &self.client, &self.cluster, encrypt).await
+            }
+            None => Ok(()),
+        }
     }
 
     /// Checks that all nodes run one build, whose version is this binary's.

@@ -66,6 +66,7 @@ fn entry(
         by_hand: BTreeMap::new(),
         holds: false,
         route_ports: BTreeSet::new(),
+        allowed_clients: Default::default(),
         edge: false,
     }
 }

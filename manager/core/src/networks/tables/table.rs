@@ -12,8 +12,8 @@ use crate::{
 };
 use proto::model::{
     Alias, DesiredState, EndpointState, EndpointsUpdate, Network, NetworkEndpoint, NetworkInfo, NetworkPeer,
-    NetworkService, NetworkUpdate, NodeDescription, NodeId, NodeLease, NodeState, PortMode, PublishedPort,
-    Service, ServiceId, Task, TaskId, TaskState, Template, alias::ALIAS_CHARS_MAX,
+    NetworkService, NetworkUpdate, NodeDescription, NodeId, NodeLease, NodeState, PublishedPort, Service,
+    ServiceId, Task, TaskId, TaskState, Template, alias::ALIAS_CHARS_MAX,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -222,8 +222,8 @@ fn entry(
     by_hand: BTreeMap<TaskId, BTreeSet<Alias>>,
 ) -> NetworkService {
     let attachment = service.spec.task.attachments.iter().find(|it| it.network == network.id);
-    // Elsewhere they are what the service's name tells of its ports.
-    let is_told = |port: &PublishedPort| !network.spec.ingress || port.mode == PortMode::Ingress;
+    // Other networks have all ports, for SRV records.
+    let is_told = |port: &PublishedPort| !network.spec.ingress || port.is_in_ingress();
     let route_ports = if network.spec.ingress { service.spec.route_ports() } else { BTreeSet::new() };
     NetworkService {
         id: service.id,
@@ -235,6 +235,12 @@ fn entry(
         endpoints,
         by_hand,
         route_ports: route_ports.into_iter().map(u16::from).collect(),
+        allowed_clients: service
+            .spec
+            .allowed_clients()
+            .ok()
+            .filter(|_| network.spec.ingress)
+            .unwrap_or_default(),
         edge: network.spec.ingress && service.spec.task.edge,
     }
 }
@@ -299,6 +305,7 @@ fn is_same_but_for_endpoints(was: &NetworkService, is: &NetworkService) -> bool 
     rest(was) == rest(is)
         && (&was.name, &was.aliases, &was.ports) == (&is.name, &is.aliases, &is.ports)
         && (&was.by_hand, &was.route_ports) == (&is.by_hand, &is.route_ports)
+        && was.allowed_clients == is.allowed_clients
 }
 
 fn changed_endpoints(was: &NetworkService, is: &NetworkService) -> EndpointsUpdate {

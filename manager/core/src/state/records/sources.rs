@@ -6,7 +6,10 @@ use proto::model::{
     variables::Variables,
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// The sources by stack name. A source can exist before its stack does.
 pub type Sources = BTreeMap<Name, Arc<Source>>;
@@ -26,6 +29,12 @@ pub struct Source {
     pub is_suspended: bool,
     /// The default user of runs, which has no token. It outlives the repository, so that a running release can finish.
     pub operator: Option<User>,
+    /// The variables whose values a user other than an admin has set.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub untrusted_variables: BTreeSet<String>,
+    /// The variables that a user has removed since the last deployment from the source.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub removed_variables: BTreeSet<String>,
 }
 
 /// A followed repository.
@@ -62,6 +71,9 @@ pub struct RunRequest {
     pub trigger: Trigger,
     /// `--overwrite-project-files`.
     pub overwrites_project_files: bool,
+    /// `--yes`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_confirmed: bool,
 }
 
 /// What starts a run. Of several pending ones, the greatest counts.
@@ -120,7 +132,7 @@ pub enum RunState {
     Canceled(Timestamp),
 }
 
-/// The last whole lines of a run's output, without the values of variables.
+/// The last whole lines of a run's output, without the contents of secrets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunOutput {
     /// The number of bytes that were dropped before `text`.

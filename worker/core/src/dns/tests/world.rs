@@ -62,6 +62,7 @@ pub(super) fn service(id: u128, name: &str, vip: Option<u32>, numbers: &[u32]) -
         by_hand: Default::default(),
         holds: false,
         route_ports: [].into(),
+        allowed_clients: Default::default(),
         edge: false,
     }
 }

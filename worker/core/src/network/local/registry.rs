@@ -205,6 +205,7 @@ fn zone_of(table: &NetworkTable, members: &BTreeMap<TaskId, Member>) -> Zone {
             by_hand: BTreeMap::new(),
             holds: false,
             route_ports: [].into(),
+            allowed_clients: Default::default(),
             edge: false,
         };
         table.services.insert_mut(service.id, service);

@@ -245,6 +245,7 @@ pub fn put_service(table: &mut NetworkTable, members: &[&Member], serving: &[&Me
         by_hand: Default::default(),
         holds: false,
         route_ports: [].into(),
+        allowed_clients: Default::default(),
         edge: false,
     };
     table.services.insert_mut(service.id, service);

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 
+use proto::model::port_access::{EVERYONE, parse_list};
 use proto::model::{NetworkTable, ServiceId};
 use worker_core::network::redirects::Exposure;
 use worker_network::{HostPort, Interface, Namespace, Protocol};
@@ -37,6 +38,11 @@ impl TestHarness {
         network.overlays().join(server.task, other.info.id, 32, Interface(2)).await.unwrap();
         network.publish(&server.task.to_string(), &host_ports).await.unwrap();
         publish(&cluster, &mut ingress, &[&server], &[&server]).await;
+        // As with ports at both `0.0.0.0` and `::`.
+        let everyone = parse_list(EVERYONE).unwrap();
+        ingress.change_services(|service| {
+            service.allowed_clients = [80, 53].map(|port| (port, everyone.clone())).into()
+        });
         Self { client: cluster.outsider(OUTSIDER).await, cluster, ingress, server, host_ports }
     }
 

@@ -1,0 +1,43 @@
+//! Sample data for feature level 15, for the golden state.
+
+use crate::{
+    state::{Change, State, records::sources::Source},
+    testing::TestHarness,
+};
+use proto::model::{Name, Service, Stack, variables::VariableUse};
+use std::{collections::BTreeSet, sync::Arc};
+
+fn name(text: &str) -> Name {
+    text.parse().unwrap()
+}
+
+fn names(name: &str) -> BTreeSet<String> {
+    [name.to_owned()].into()
+}
+
+fn variables() -> VariableUse {
+    VariableUse { set: names("A"), defaulted: names("B"), unset: names("C") }
+}
+
+fn source() -> Source {
+    let variables = [("A", "1")].into_iter().collect();
+    Source { variables, untrusted_variables: names("A"), removed_variables: names("B"), ..Source::default() }
+}
+
+pub(super) fn add(harness: &mut TestHarness) {
+    harness.edit_cluster(|cluster| cluster.spec.data_path.is_encryption_declined = true);
+    let mut web = Service::clone(harness.state.service_named(&name("web")).unwrap());
+    Arc::make_mut(&mut web.spec).ports[0].is_filtered = true;
+    harness.change(Change::PutService(Box::new(web)));
+    let mut shop = Stack::clone(harness.state.stack_named(&name("shop")).unwrap());
+    Arc::make_mut(&mut shop.spec).variables = variables();
+    harness.change(Change::PutStack(Box::new(shop)));
+    harness.change(Change::SetSource { stack: name("removed"), revision: 0, source: Some(source().into()) });
+}
+
+pub(super) fn assert_present(state: &State) {
+    assert!(state.cluster().unwrap().spec.data_path.is_encryption_declined);
+    assert!(state.service_named(&name("web")).unwrap().spec.ports[0].is_filtered);
+    assert_eq!(state.stack_named(&name("shop")).unwrap().spec.variables, variables());
+    assert_eq!(Source { revision: 0, ..state.source(&name("removed")).unwrap().clone() }, source());
+}
