@@ -272,6 +272,8 @@ fn check_snapshots(app: &App<'_>, old: &str) -> Result<()> {
 fn check_alerts(cluster: &TestCluster, receivers: &Receivers<'_>) -> Result<()> {
     shoal(cluster, "volume update --backup @yearly,mode=live --backup-before false app_data")?;
     cluster.refused(&["volume", "snapshot", "create", "app_data"])?;
+    // An upgraded cluster in clear has an alert until a user chooses.
+    shoal(cluster, "swarm update --encrypt=false")?;
     // Several alerts would be grouped under another title.
     cluster.wait_until("the failed backup is the only alert, and is silenced", 2 * SOON, || {
         let alerts = shoal(cluster, "alert ls --format {{.Subject}}={{.State}}")?;
