@@ -11,7 +11,7 @@ DRBDMETA = "drbdmeta --force 0 v08 /dev/loop1 flex-external"
 FENCING = "resource-and-stonith"
 DISK_OPTIONS = (
     "--on-io-error=detach --rs-discard-granularity=1048576 --discard-zeroes-if-aligned=yes --al-extents=67 "
-    "--c-plan-ahead=10 --c-fill-target=0 --c-delay-target=1 --c-max-rate=200M --resync-rate=4M --c-min-rate=0"
+    "--c-plan-ahead=10 --c-fill-target=2M --c-max-rate=200M --resync-rate=4M --c-min-rate=0"
 )
 # The timeouts are longer than on real servers, so that a busy host does not break the link.
 NET_OPTIONS = (

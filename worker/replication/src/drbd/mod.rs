@@ -22,10 +22,10 @@ pub(crate) const MAJOR: u32 = 147;
 pub(crate) const MINORS: Range<u32> = 7000..8000;
 
 const RESIZE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A sync keeps as much in flight as its link carries in 0.1 s, because application writes queue behind it. `resync-rate` is only
-/// its initial rate. It skips zeros in whole units of the discard granularity.
+/// A sync keeps 2 MiB in flight, because application writes queue behind it. A delay target would stall it whenever a round trip takes
+/// longer than that target. `resync-rate` is only its initial rate. It skips zeros in whole units of the discard granularity.
 const DISK_OPTIONS: &str = "--on-io-error=detach --rs-discard-granularity=65536 --discard-zeroes-if-aligned=yes \
-    --c-plan-ahead=10 --c-fill-target=0 --c-delay-target=1 --c-max-rate=200M --resync-rate=4M --c-min-rate=0";
+    --c-plan-ahead=10 --c-fill-target=2M --c-max-rate=200M --resync-rate=4M --c-min-rate=0";
 /// Freezes a primary that loses its peer.
 const FENCING: &str = "--fencing=resource-and-stonith";
 /// A silent peer is lost after 4 s, and one that completes no write after 14 s. Timeouts are in tenths of a second. The default
