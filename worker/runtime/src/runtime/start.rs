@@ -205,7 +205,7 @@ impl Runtime {
             staged: start.staged.clone(),
             users: start.users.clone(),
             is_read_only: has_read_only_root(&start.spec),
-            is_complete_diff: previous.as_ref().is_none_or(|previous| previous.is_complete_diff),
+            is_complete_diff: previous.as_ref().is_some_and(|previous| previous.is_complete_diff),
         };
         if previous.as_ref() != Some(&layout) {
             layout.write(dir).map_err(failed)?;

@@ -33,6 +33,16 @@ fn a_container_starts_again_with_its_writable_layer_and_its_log() {
 }
 
 #[test]
+fn a_task_that_keeps_its_files_is_not_taken_for_a_standalone_container() {
+    let (node, request) =
+        (Node::new(), Request { persistence: Persistence::Durable, ..Request::script(COUNT) });
+    node.run(&request);
+    let heir = Request { persistence: Persistence::Inherited(request.task), ..Request::script(COUNT) };
+    assert_eq!(node.run(&heir), (0, "2".into()));
+    assert!([request.task, heir.task].iter().all(|task| !node.runtime.dir(*task).is_provisioned()));
+}
+
+#[test]
 fn a_failed_start_keeps_the_container_and_a_running_one_is_not_reset() {
     let node = Node::new();
     let request = Request { persistence: Persistence::Volatile, ..Request::script(COUNT) };
