@@ -170,6 +170,7 @@ class Cluster:
         self.stop_daemon(guest)
         guest.sh(f"""
             shoal daemon --stop-containers
+            cat /proc/sys/kernel/hostname >/etc/hostname
             ln -s /extra/shoal /usr/bin/shoal
             cp /extra/*.service /etc/systemd/system
             sed -i 's|^ExecStart=.*|ExecStart=/usr/bin/shoal {DAEMON}|' /etc/systemd/system/shoal.service
@@ -215,6 +216,7 @@ class Cluster:
         def check():
             row = self.volumes().get(volume, {})
             assert row.get("Replication") == state, row
+            assert row["Node"] in [guest.name for guest in self.guests], row
             return sorted(self.guests, key=lambda guest: guest.name != row["Node"])
 
         return eventually(check)
