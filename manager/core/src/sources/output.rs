@@ -12,8 +12,11 @@ const OUTPUT_BYTES_MAX: usize = 16 << 10;
 const LINE_BYTES_MAX: usize = 8 << 10;
 /// Shorter lines of a secret, such as `}` or a port, occur in any output.
 const MASKED_BYTES_MIN: usize = 6;
-/// Bounds the time to build the automaton.
+/// The start of a longer line identifies it.
+const MASKED_PREFIX_BYTES: usize = 64;
+/// Bounds the time and memory of the automaton. Beyond it, all output is omitted.
 const MASKED_BYTES_MAX: usize = 1 << 20;
+const TOO_LARGE: &str = "[the output is omitted, because the stack's secrets have too many lines to mask]\n";
 const ERROR_PREFIX: &str = "shoal: error: ";
 const ERROR_LINES: usize = 6;
 const ERROR_LINE_CHARS_MAX: usize = 300;
@@ -22,6 +25,7 @@ const ERROR_LINE_CHARS_MAX: usize = 300;
 #[derive(Default)]
 pub struct OutputBuffer {
     secrets: Option<AhoCorasick>,
+    is_withheld: bool,
     partial: Vec<u8>,
     output: RunOutput,
 }
@@ -32,20 +36,24 @@ impl OutputBuffer {
         let payloads =
             state.stack_named(stack).into_iter().flat_map(|stack| stacks::payloads_of(state, stack));
         let secrets = payloads.filter(|it| it.spec.kind == PayloadKind::Secret);
-        self.mask(secrets.flat_map(|it| it.editions.values()).map(|it| it.content.bytes()));
+        let contents =
+            Vec::from_iter(secrets.flat_map(|it| it.editions.values()).map(|it| it.content.bytes()));
+        self.mask(contents.into_iter());
     }
 
-    pub(super) fn mask<'a>(&mut self, secrets: impl Iterator<Item = &'a [u8]>) {
-        let mut bytes = 0;
-        let lines = secrets.filter_map(|it| str::from_utf8(it).ok()).flat_map(str::lines).map(str::trim);
-        let lines =
-            lines.filter(|it| (MASKED_BYTES_MIN..=LINE_BYTES_MAX).contains(&it.len())).take_while(|it| {
-                bytes += it.len();
-                bytes <= MASKED_BYTES_MAX
-            });
+    pub(super) fn mask<'a>(&mut self, secrets: impl Iterator<Item = &'a [u8]> + Clone) {
+        let lines = secrets.flat_map(|it| it.split(|byte| *byte == b'\n')).map(<[u8]>::trim_ascii);
+        let prefixes = lines
+            .filter(|it| it.len() >= MASKED_BYTES_MIN)
+            .map(|it| &it[..it.len().min(MASKED_PREFIX_BYTES)]);
+        let fits = prefixes.clone().map(<[u8]>::len).sum::<usize>() <= MASKED_BYTES_MAX;
         let mut builder = AhoCorasick::builder();
         builder.kind(Some(AhoCorasickKind::NoncontiguousNFA)).match_kind(MatchKind::LeftmostFirst);
-        self.secrets = builder.build(lines).ok();
+        self.secrets = fits.then(|| builder.build(prefixes).ok()).flatten();
+        if self.secrets.is_none() && !self.is_withheld {
+            self.output.text.push_str(TOO_LARGE);
+        }
+        self.is_withheld = self.secrets.is_none();
     }
 
     /// Appends a chunk.
@@ -74,17 +82,17 @@ impl OutputBuffer {
 
     fn end_line(&mut self) {
         let line = std::mem::take(&mut self.partial);
-        let line = String::from_utf8_lossy(&line);
+        if self.is_withheld {
+            return;
+        }
         let RunOutput { offset, text } = &mut self.output;
         if line.len() > LINE_BYTES_MAX {
             text.push_str("[a line of more than 8 KiB is omitted]");
         } else {
-            let line = line.trim_end_matches(['\r', '\n']);
             // The rest of the line goes too: one search is linear, and secrets can overlap.
-            match self.secrets.as_ref().and_then(|it| it.find(line)) {
-                Some(found) => text.extend([&line[..found.start()], "***"]),
-                None => text.push_str(line),
-            }
+            let start = self.secrets.as_ref().and_then(|it| it.find(&line)).map(|found| found.start());
+            let shown = String::from_utf8_lossy(&line[..start.unwrap_or(line.len())]);
+            text.extend([shown.trim_end_matches(['\r', '\n']), start.map_or("", |_| "***")]);
         }
         text.push('\n');
         while text.len() > OUTPUT_BYTES_MAX {
@@ -114,4 +122,25 @@ pub(super) fn last_lines(output: &RunOutput) -> String {
         output.text.lines().map(str::trim).filter(|line| line.contains(char::is_alphanumeric)).collect();
     let last = lines[lines.len().saturating_sub(ERROR_LINES)..].iter();
     last.map(|line| line.chars().take(ERROR_LINE_CHARS_MAX).collect()).collect::<Vec<String>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn masked(secrets: &[&[u8]], output: &str) -> String {
+        let mut buffer = OutputBuffer::default();
+        buffer.mask(secrets.iter().copied());
+        buffer.push(output.as_bytes());
+        buffer.output().text.clone()
+    }
+
+    #[test]
+    fn no_size_or_encoding_of_a_secret_lets_another_through() {
+        let long = "0123456789".repeat(50_000);
+        let secrets = [long.as_bytes(), long.as_bytes(), long.as_bytes(), b"\xff\nhunter22"];
+        assert_eq!(masked(&secrets, &format!("a hunter22\nb {}\nc\n", &long[..100])), "a ***\nb ***\nc\n");
+        let many: String = (0..200_000).map(|number| format!("{number:06}\n")).collect();
+        assert_eq!(masked(&[many.as_bytes(), b"hunter22"], "a hunter22\n"), TOO_LARGE);
+    }
 }
