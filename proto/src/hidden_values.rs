@@ -4,7 +4,7 @@ use crate::wire::{ServiceSpec, probe::Kind};
 
 /// The label of a service or config that lists the fields into which variables were substituted, separated by spaces.
 pub const SUBSTITUTED_LABEL: &str = "shoal.substituted";
-/// The entry for the entrypoint, the command, the health check and the hooks.
+/// The entry for the entrypoint, the command, the health check, the hooks and the options of the log driver.
 pub const COMMANDS: &str = "commands";
 /// Replaces a value.
 pub const HIDDEN: &str = "***";
@@ -33,11 +33,13 @@ pub fn hide(spec: &mut ServiceSpec, substituted: &str) {
         hidden.for_each(|(_, value)| HIDDEN.clone_into(value));
     };
     hide_labels(&mut spec.labels);
-    let Some(container) = spec.task.as_mut().and_then(|task| task.container.as_mut()) else { return };
+    let Some(task) = &mut spec.task else { return };
+    let Some(container) = &mut task.container else { return };
     hide_labels(&mut container.labels);
     let (mut variables, mut words) =
         (Vec::from_iter(&mut container.env), Vec::from_iter(&mut container.entrypoint));
     words.extend(&mut container.args);
+    words.extend(task.log.iter_mut().flat_map(|log| log.options.values_mut()));
     for hook in container.post_start.iter_mut().chain(&mut container.pre_stop) {
         variables.extend(&mut hook.env);
         words.extend(&mut hook.command);
@@ -48,6 +50,7 @@ pub fn hide(spec: &mut ServiceSpec, substituted: &str) {
         match &mut probe.kind {
             Some(Kind::Exec(exec)) => words.extend(&mut exec.args),
             Some(Kind::Shell(line)) => words.push(line),
+            Some(Kind::Http(http)) if http.path.contains('?') => words.push(&mut http.path),
             _ => {}
         }
     }
@@ -64,7 +67,7 @@ pub fn hide(spec: &mut ServiceSpec, substituted: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::{ContainerSpec, Hook, Probe, TaskSpec};
+    use crate::wire::{ContainerSpec, Hook, LogConfig, Probe, TaskSpec};
 
     #[test]
     fn no_value_is_left_in_a_listed_field() {
@@ -80,7 +83,11 @@ mod tests {
             pre_stop: vec![Hook { command: secret(), env: secret(), ..Default::default() }],
             ..Default::default()
         };
-        let task = Some(TaskSpec { container: Some(container), ..Default::default() });
+        let log = Some(LogConfig {
+            options: [("tag".to_owned(), "hunter2".to_owned())].into(),
+            ..Default::default()
+        });
+        let task = Some(TaskSpec { container: Some(container), log, ..Default::default() });
         let shown = |substituted| {
             let mut spec =
                 ServiceSpec { labels: labels.clone().into(), task: task.clone(), ..Default::default() };
@@ -89,6 +96,6 @@ mod tests {
             ["hunter2", "public", "A=***"].map(|word| text.matches(word).count())
         };
         assert_eq!(shown("commands label:auth"), [0, 2, 2]);
-        assert_eq!(shown(""), [6, 2, 2]);
+        assert_eq!(shown(""), [7, 2, 2]);
     }
 }

@@ -282,8 +282,12 @@ pub struct Incident {
     pub effects: Vec<Incident>,
 }
 
+/// Introduces the output of a hook or a probe in a task's error. Alerts leave the cluster, so they end before it.
+pub const OUTPUT_MARK: &str = "; output: ";
+
 impl From<wire::Incident> for Incident {
-    fn from(incident: wire::Incident) -> Self {
+    fn from(mut incident: wire::Incident) -> Self {
+        incident.reason.truncate(incident.reason.find(OUTPUT_MARK).unwrap_or(incident.reason.len()));
         Self {
             subject: incident.subject,
             name: incident.name,
@@ -332,6 +336,14 @@ mod tests {
     }
 
     const URL: &str = "https://example.com/hunter2";
+
+    #[test]
+    fn an_incident_has_the_cause_without_the_output() {
+        let effect =
+            wire::Incident { reason: format!("exit code 1{OUTPUT_MARK}hunter2"), ..Default::default() };
+        let incident = Incident::from(wire::Incident { effects: vec![effect.clone()], ..effect });
+        assert_eq!([&incident.reason, &incident.effects[0].reason], ["exit code 1"; 2]);
+    }
 
     #[test]
     fn debug_output_omits_the_url() {

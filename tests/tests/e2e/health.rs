@@ -52,7 +52,7 @@ fn a_task_that_is_not_ready_gets_no_connections_and_runs_on() -> Result<()> {
         Ok(answering(&cluster) == BTreeSet::from(["2".to_owned()]))
     })?;
     let told = cluster.shoal(&["service", "ps", "--no-trunc", "web"])?;
-    ensure!(told.contains("is failing: exit code 1: busy"), "{told}");
+    ensure!(told.contains("is failing: exit code 1; output: busy"), "{told}");
 
     // Over a restart of the daemon it is known that it is not ready, and noticed when it is.
     cluster.tolerate_slow_restarts()?;
@@ -80,7 +80,7 @@ fn a_task_that_is_unhealthy_is_replaced_and_its_end_explained() -> Result<()> {
     fs::write(state.join("sick"), "")?;
     cluster.wait_until("it failed", SOON, || {
         let told = cluster.shoal(&["service", "ps", "--no-trunc", "web"])?;
-        Ok(told.contains("unhealthy: health probe (cat /state/answer; test ! -e /state/sick) failed 2 times: exit code 1: so it is"))
+        Ok(told.contains("unhealthy: health probe failed 2 times: exit code 1; output: so it is"))
     })?;
     fs::remove_file(state.join("sick"))?;
     cluster.wait_until("another runs", SOON, || {
@@ -155,9 +155,9 @@ fn what_the_image_says_counts_unless_the_service_says_otherwise() -> Result<()> 
     ];
     cluster.shoal(&create)?;
     cluster.wait_until("the image's check fails", SOON, || {
-        Ok(cluster.shoal(&["service", "ps", "--no-trunc", "web"])?.contains(
-            "health probe (ls /state/fine) failed once: exit code 1: ls: /state/fine: No such file",
-        ))
+        Ok(cluster
+            .shoal(&["service", "ps", "--no-trunc", "web"])?
+            .contains("health probe failed once: exit code 1; output: ls: /state/fine: No such file"))
     })?;
     cluster.shoal(&["service", "update", "-q", "--no-healthcheck", "web"])?;
     cluster.wait_until("it runs unchecked", SOON, || Ok(cluster.running("web")?.len() == 1))?;

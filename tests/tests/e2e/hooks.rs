@@ -60,7 +60,7 @@ fn hooks_run_in_order_and_a_failure_fails_the_deployment() -> Result<()> {
     ensure!(order == ORDER, "{order}");
 
     let error = cluster.refused(&["stack", "deploy", "-q", "-c", &write(&cluster, FAILING)?, "failing"])?;
-    ensure!(error.contains("post_start hook 1 failed: exit code 3: no such table"), "{error}");
+    ensure!(error.contains("post_start hook 1 failed: exit code 3; output: no such table"), "{error}");
     cluster.shoal(&["stack", "rm", "failing"])?;
     cluster.finish()
 }

@@ -3,6 +3,7 @@
 //! A hook's process is tied to the daemon. Each success is recorded, so the next daemon repeats only the one that was interrupted.
 
 use super::node::Node;
+use proto::model::alert::OUTPUT_MARK;
 use proto::{
     blocking,
     error_chain::Chain,
@@ -59,7 +60,7 @@ fn last_lines(output: &[u8]) -> String {
     let text = lines[lines.len().saturating_sub(LAST_LINES_MAX)..].join("; ");
     let skipped = text.chars().count().saturating_sub(OUTPUT_CHARS_MAX);
     let text: String = text.chars().skip(skipped).flat_map(printable).collect();
-    if text.is_empty() { text } else { format!(": {text}") }
+    if text.is_empty() { text } else { format!("{OUTPUT_MARK}{text}") }
 }
 
 fn printable(character: char) -> Vec<char> {
@@ -72,7 +73,7 @@ mod tests {
 
     #[test]
     fn an_error_has_the_last_lines_without_control_characters() {
-        assert_eq!(last_lines(b"1\n2\n3\n\n4\n5\n\x1b[2J6\n"), r": 2; 3; 4; 5; \u{1b}[2J6");
+        assert_eq!(last_lines(b"1\n2\n3\n\n4\n5\n\x1b[2J6\n"), r"; output: 2; 3; 4; 5; \u{1b}[2J6");
         assert_eq!(last_lines(b"\n"), "");
     }
 }

@@ -24,8 +24,15 @@ pub fn record(stack: &mut StackSpec, project: &Project, report: &Report) {
     for service in project.services.values() {
         let hooks = service.post_start.iter().chain(&service.pre_stop).flat_map(|hook| &hook.command);
         let health = service.healthcheck.iter().flat_map(|it| &it.test);
-        let has_command =
-            service.entrypoint.iter().chain(&service.command).chain(hooks).chain(health).any(is_substituted);
+        let logging = service.logging.iter().flat_map(|it| &it.options).map(|(_, value)| value);
+        let has_command = service
+            .entrypoint
+            .iter()
+            .chain(&service.command)
+            .chain(hooks)
+            .chain(health)
+            .chain(logging)
+            .any(is_substituted);
         let labels =
             service.labels.iter().chain(&service.deploy.labels).filter(|(_, value)| is_substituted(value));
         let mut entries = Vec::from_iter(

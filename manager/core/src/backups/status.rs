@@ -26,6 +26,8 @@ use crate::{
     volumes::is_left_behind,
 };
 use proto::{
+    hidden_values::HIDDEN,
+    model::UserRole,
     model::{BackupMode, Timestamp, User, writers::is_system_path},
     wire,
 };
@@ -65,6 +67,13 @@ pub fn list(
         .values()
         .filter(|set| !listed.contains(&set.id) && is_wanted(&set.name) && is_shown(&set.owner));
     volumes.extend(removed.map(|set| of_set(state, set, request.all_snapshots, false, now)));
+    if user.is_some_and(|user| user.level < UserRole::Operator) {
+        // They can contain the value of a variable.
+        for policy in volumes.iter_mut().filter_map(|it| it.policy.as_mut()) {
+            let words = policy.command.iter_mut().chain(&mut policy.before).chain(&mut policy.after);
+            words.for_each(|word| HIDDEN.clone_into(word));
+        }
+    }
     volumes.sort_by(|one, other| (&one.name, &one.hostname).cmp(&(&other.name, &other.hostname)));
     let mut operations = Vec::from_iter(
         backups

@@ -163,8 +163,7 @@ impl Health {
                 if check.retries == 1 { "once".to_owned() } else { format!("{} times", check.retries) };
             let hint =
                 if track.passed { "" } else { "; it never passed: for a slow start, raise its start period" };
-            has_failed
-                .then(|| format!("{} probe ({check}) failed {times}: {}{hint}", role.as_str(), track.seen))
+            has_failed.then(|| format!("{} failed {times}: {}{hint}", check.describe(role), track.seen))
         };
         let unhealthy = failed(ProbeRole::Startup).or_else(|| failed(ProbeRole::Health));
         let holds = |(role, track): (&ProbeRole, &Track)| match role {
@@ -175,7 +174,7 @@ impl Health {
         let waits = self.open().into_iter().find_map(|role| {
             let (track, check) = (self.tracks.get(&role)?, self.plan.checks.get(&role)?);
             let fails = !holds((&role, track)) && !track.seen.is_empty();
-            fails.then(|| format!("{} probe ({check}) is failing: {}", role.as_str(), track.seen))
+            fails.then(|| format!("{} is failing: {}", check.describe(role), track.seen))
         });
         let message = if ready { String::new() } else { waits.unwrap_or_default() };
         Finding { ready, unhealthy, message }

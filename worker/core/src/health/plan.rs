@@ -2,7 +2,7 @@
 
 use proto::model::{ContainerSpec, Probe, ProbeKind, ProbeRole};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, fmt, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 /// The probes of a container.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -94,18 +94,21 @@ fn check(role: ProbeRole, probe: Probe) -> Option<Check> {
     })
 }
 
-impl fmt::Display for Check {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.kind {
-            ProbeKind::Image | ProbeKind::Disabled => f.write_str("nothing"),
-            ProbeKind::Exec(args) => f.write_str(&args.join(" ")),
-            ProbeKind::Shell(command) => f.write_str(command),
-            ProbeKind::Tcp { port } => write!(f, "tcp {port}"),
-            ProbeKind::Http { port, path, tls } => {
-                write!(f, "{} {port}{path}", if *tls { "https" } else { "http" })
+impl Check {
+    /// Describes a probe for a task's status, which viewers read. A command or a query can contain a password, and is omitted.
+    pub(super) fn describe(&self, role: ProbeRole) -> String {
+        let target = match &self.kind {
+            ProbeKind::Image | ProbeKind::Disabled | ProbeKind::Exec(_) | ProbeKind::Shell(_) => {
+                String::new()
             }
-            ProbeKind::Grpc { port, service } if service.is_empty() => write!(f, "grpc {port}"),
-            ProbeKind::Grpc { port, service } => write!(f, "grpc {port} {service}"),
-        }
+            ProbeKind::Tcp { port } => format!(" (tcp {port})"),
+            ProbeKind::Http { port, path, tls } => {
+                let path = path.split_once('?').map_or(path.as_str(), |(path, _)| path);
+                format!(" ({} {port}{path})", if *tls { "https" } else { "http" })
+            }
+            ProbeKind::Grpc { port, service } if service.is_empty() => format!(" (grpc {port})"),
+            ProbeKind::Grpc { port, service } => format!(" (grpc {port} {service})"),
+        };
+        format!("{} probe{target}", role.as_str())
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{Attempt, Subject};
 use proto::error_chain::Chain;
+use proto::model::alert::OUTPUT_MARK;
 use std::time::Duration;
 use worker_core::health::ProbeResult;
 
@@ -17,7 +18,8 @@ pub(super) async fn run(subject: &Subject, args: Vec<String>, timeout: Duration)
     let output = String::from_utf8_lossy(&done.output).into_owned();
     let lines: Vec<&str> = output.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let lines = lines.join("; ");
-    let with_output = |cause: String| if lines.is_empty() { cause } else { format!("{cause}: {lines}") };
+    let with_output =
+        |cause: String| if lines.is_empty() { cause } else { format!("{cause}{OUTPUT_MARK}{lines}") };
     let seen = match done.code {
         Some(0) => lines,
         Some(code) => with_output(format!("exit code {code}")),
