@@ -102,18 +102,18 @@ pub fn run(args: DaemonArgs) -> Result<(), CliError> {
     if stops_containers {
         return shutdown::stop_containers(&settings.0);
     }
-    if validates { Ok(()) } else { start(settings, &[]) }
+    if validates { Ok(()) } else { start(settings) }
 }
 
 /// Runs a daemon with settings, about which there may be something to note.
-pub fn start((config, logged): (DaemonConfig, EnvFilter), notes: &[String]) -> Result<(), CliError> {
+pub fn start((config, logged): (DaemonConfig, EnvFilter)) -> Result<(), CliError> {
     tracing_subscriber::fmt()
         .with_env_filter(logged)
         .with_writer(|| LogLines)
         .with_ansi(false)
         .event_format(Sparing::default())
         .init();
-    notes.iter().for_each(|note| tracing::warn!("{note}"));
+
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(THREADS)
         .enable_all()

@@ -4,12 +4,8 @@ use super::{
     Given,
     options::{Fate, OPTIONS, PROXY_OPTIONS},
 };
-use crate::{
-    args::daemon::DaemonArgs,
-    commands::daemon::defaults::{bridge_subnet, first_host},
-    host::Certificates,
-};
-use ::daemon::AddressPool;
+use crate::{args::daemon::DaemonArgs, host::Certificates};
+
 use proto::model::Problems;
 use std::{
     collections::BTreeMap,
@@ -42,14 +38,12 @@ pub struct Wanted {
     pub proxies: BTreeMap<&'static str, String>,
     /// Whether only the options are to be checked.
     pub validate: bool,
-    /// What the log has to say about options.
-    pub notes: Vec<String>,
 }
 
 /// Reads what flags and file give. As with docker, an option stands in one of them.
 pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Problems> {
     let mut problems = Problems::default();
-    let mut notes = Vec::new();
+
     let mut given = flags;
     for (name, mut values) in file {
         match given.get_mut(name) {
@@ -110,7 +104,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
     let metrics_addr = last("metrics-addr");
     let userns_remap = last("userns-remap");
     let log_driver = last("log-driver");
-    let bip = last("bip").and_then(|text| usable_bip(text, &mut notes));
+    let bip = last("bip");
     let default_shm_size = last("default-shm-size");
     let default_cgroupns_mode = last("default-cgroupns-mode");
     let cgroup_parent = last("cgroup-parent");
@@ -118,13 +112,13 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
         let value = last(name).map(|value| value.parse::<bool>().map_err(|_| "expected true or false"));
         problems.take(format!("--{name}"), value.transpose()).flatten()
     });
-    // Zero selects the default. Docker also accepts an MTU that is too small for IPv6.
+    // Zero selects the default.
     let mtu = last("mtu").filter(|text| text != "0").and_then(|text| {
         let parsed = text
             .parse::<u32>()
             .map_err(|error| error.to_string())
             .and_then(crate::commands::daemon::defaults::mtu);
-        parsed.inspect_err(|error| notes.push(format!("--mtu is ignored: {error}"))).ok()
+        problems.take("--mtu", parsed)
     });
     // An empty name means nobody but root.
     let docker_group = take("group").pop();
@@ -134,13 +128,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
         docker_hosts.push(HOST.to_owned());
     }
     let runtimes = take("add-runtime").iter().map(|text| runtime(text, machine)).collect::<Vec<_>>();
-    // A file that is valid for Docker, as with an IPv6 pool, must not stop the daemon.
-    let mut default_address_pools = take("default-address-pool");
-    default_address_pools.retain(|pool| {
-        pool.parse::<AddressPool>()
-            .inspect_err(|error| notes.push(format!("--default-address-pool is ignored: {error}")))
-            .is_ok()
-    });
+    let default_address_pools = take("default-address-pool");
     let daemon = DaemonArgs {
         bip,
         default_address_pools,
@@ -178,18 +166,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
         log_level,
         ..DaemonArgs::default()
     };
-    problems.finish(Wanted { daemon, pid_file, proxies, validate, notes })
-}
-
-/// Adapts a `bip` that only Docker supports, with a note. A malformed one stays, to be rejected.
-fn usable_bip(text: String, notes: &mut Vec<String>) -> Option<String> {
-    let Ok(given) = text.parse() else { return Some(text) };
-    let first = first_host(given).to_string();
-    bridge_subnet(&first).inspect_err(|error| notes.push(format!("--bip is ignored: {error}"))).ok()?;
-    if first != text {
-        notes.push(format!("--bip {text}: the gateway is the subnet's first address, {first}"));
-    }
-    Some(first)
+    problems.finish(Wanted { daemon, pid_file, proxies, validate })
 }
 
 /// Docker takes a registry's URL for its name.

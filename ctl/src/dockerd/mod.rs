@@ -42,7 +42,7 @@ pub fn run() -> Result<(), CliError> {
         return Ok(());
     }
     let _pid_file = PidFile::take(wanted.pid_file)?;
-    daemon::start(settings, &wanted.notes)
+    daemon::start(settings)
 }
 
 /// Uses `--data-root` itself if it is a data directory, as when it is the `DockerRootDir` of an earlier run.

@@ -28,7 +28,7 @@ fn proxies_come_from_flags_and_from_the_file() {
     let wanted = asked("--http-proxy q:80", json).unwrap();
     let expected = [("HTTPS_PROXY", "http://p:3128"), ("HTTP_PROXY", "q:80"), ("NO_PROXY", "*.lan")];
     assert_eq!(wanted.proxies, BTreeMap::from(expected.map(|(name, value)| (name, value.to_owned()))));
-    assert!(wanted.notes.is_empty());
+
     assert!(
         asked("--no-proxy a", json).unwrap_err().contains("both as a flag and in the configuration file")
     );
@@ -127,12 +127,11 @@ fn options_mean_what_they_mean_to_dockers_daemon() {
 #[test]
 fn dns_settings_become_the_defaults_of_containers() {
     let json = r#"{"dns": ["192.0.2.53"], "dns-opts": ["ndots:2"]}"#;
-    let Wanted { daemon, notes, .. } = asked("--dns-search lan", json).unwrap();
+    let Wanted { daemon, .. } = asked("--dns-search lan", json).unwrap();
     assert_eq!(
         [daemon.dns, daemon.dns_search, daemon.dns_options].concat(),
         ["192.0.2.53", "lan", "ndots:2"]
     );
-    assert!(notes.is_empty(), "{notes:?}");
 }
 
 #[test]
@@ -160,7 +159,7 @@ fn what_someone_relies_on_is_refused_with_what_to_do() {
     for harmless in
         ["--icc --selinux-enabled=false", "--userns-remap= --default-runtime runc --no-new-privileges=false"]
     {
-        assert!(asked(harmless, "").unwrap().notes.is_empty(), "{harmless}");
+        assert!(asked(harmless, "").is_ok(), "{harmless}");
     }
 }
 
@@ -182,8 +181,7 @@ fn only_a_switch_that_is_turned_off_by_name_opens_ports() {
 #[test]
 fn an_unsupported_option_is_rejected_only_if_it_changes_what_runs() {
     let debians = "-H fd:// --containerd=/run/containerd/containerd.sock --live-restore --exec-opt native.cgroupdriver=systemd";
-    let notes = asked(debians, r#"{"log-format": "json", "storage-driver": "overlay2"}"#).unwrap().notes;
-    assert_eq!(notes, [""; 0]);
+    asked(debians, r#"{"log-format": "json", "storage-driver": "overlay2"}"#).unwrap();
     assert!(asked("", r#"{"iptables": true}"#).is_ok() && asked("", r#"{"iptables": false}"#).is_err());
 }
 
@@ -211,13 +209,22 @@ fn every_flag_of_docker_20_10_is_known() {
 }
 
 #[test]
-fn address_settings_that_only_docker_supports_give_notes() {
-    let json = r#"{"bip": "192.168.1.5/24",
-        "default-address-pools": [{"Base": "10.9.0.0/16", "Size": 24}, {"base": "fd00::/48", "size": 64}]}"#;
-    let Wanted { daemon, notes, .. } = asked("", json).unwrap();
-    assert_eq!(daemon.bip.unwrap(), "192.168.1.1/24");
-    assert_eq!(daemon.default_address_pools, ["base=10.9.0.0/16,size=24"]);
-    assert!(notes[0].contains("192.168.1.1") && notes[1].contains("fd00::/48"), "{notes:?}");
+fn an_address_setting_that_only_docker_supports_is_rejected() {
+    let check = |json: &str| {
+        let wanted = asked("", json).map_err(|error| error.to_string())?;
+        crate::commands::daemon::settings(wanted.daemon, Default::default())
+            .map(drop)
+            .map_err(|error| error.to_string())
+    };
+    for (json, expected) in [
+        (r#"{"bip": "192.168.1.5/24"}"#, "192.168.1.1/24"),
+        (r#"{"default-address-pools": [{"base": "fd00::/48", "size": 64}]}"#, "--default-address-pool"),
+        (r#"{"mtu": 100}"#, "--mtu"),
+    ] {
+        assert!(check(json).unwrap_err().contains(expected), "{json}: {:?}", check(json));
+    }
+    check(r#"{"bip": "192.168.1.1/24", "default-address-pools": [{"Base": "10.9.0.0/16", "Size": 24}]}"#)
+        .unwrap();
 }
 
 #[test]

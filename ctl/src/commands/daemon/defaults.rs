@@ -21,7 +21,7 @@ pub(crate) fn bridge_subnet(text: &str) -> Result<Ipv4Subnet, String> {
 }
 
 /// Returns the first host address of a subnet, with its prefix length.
-pub(crate) fn first_host(subnet: Ipv4Net) -> Ipv4Net {
+fn first_host(subnet: Ipv4Net) -> Ipv4Net {
     subnet.hosts().next().map_or(subnet, |first| Ipv4Net::new_assert(first, subnet.prefix_len()))
 }
 
