@@ -14,6 +14,7 @@ use manager_core::{
     },
     encryption,
     requests::node,
+    requests::port_access,
     state::{Change, Refusal, State},
 };
 use pki::{Credentials, Issue, JoinToken, NodeIdentity, signer};
@@ -134,6 +135,11 @@ impl ca_server::Ca for CaService {
             let cluster = self.cluster()?;
             let Admission { role, mut transaction } = admission(&cluster, &request.token, self.clock.now())?;
             check_peer("this node", request.feature_level)?;
+            if let Some(service) = port_access::exposed_by(&self.store.snapshot(), request.feature_level) {
+                return Err(Status::failed_precondition(format!(
+                    "this node's version would make a private port of service {service} public: upgrade it, and join again"
+                )));
+            }
             encryption::check_join(&cluster, &request.encryption_error)
                 .map_err(|error| Status::failed_precondition(error.to_string()))?;
             node::check_addresses(&self.store.snapshot(), addrs.iter().copied()).map_err(of_node)?;

@@ -7,9 +7,10 @@ use crate::{
     },
     wire,
 };
-use std::{collections::BTreeSet, num::NonZeroU16};
+use std::{collections::BTreeMap, num::NonZeroU16};
 
 const OPTION: Field = field::PUBLISH;
+const HOST_IPS_MAX: usize = 16;
 
 impl From<&PublishedPort> for wire::PublishedPort {
     fn from(port: &PublishedPort) -> Self {
@@ -43,18 +44,23 @@ impl From<&PublishedPort> for wire::PublishedPort {
 pub(super) fn ports(ports: Vec<wire::PublishedPort>, problems: &mut Problems) -> Vec<PublishedPort> {
     let read = |(index, wire)| port(OPTION.at(index), wire, problems);
     let ports: Vec<PublishedPort> = ports.iter().enumerate().filter_map(read).collect();
-    let (mut published, mut chosen) = (BTreeSet::new(), BTreeSet::new());
-    for (nth, PublishedPort { protocol, published: number, target, .. }) in ports.iter().enumerate() {
-        match number {
-            Some(number) if !published.insert((protocol, number)) => {
-                problems.add_for_valid(OPTION, nth, format!("port {number}/{protocol} is published twice"));
-            }
-            None if !chosen.insert((protocol, target)) => {
-                let problem =
-                    "is published twice without a published port: remove one, or specify the published ports";
-                problems.add_for_valid(OPTION, nth, format!("target port {target}/{protocol} {problem}"));
-            }
-            Some(_) | None => {}
+    let mut known = BTreeMap::<_, Vec<&PublishedPort>>::new();
+    for (nth, port @ PublishedPort { protocol, published, target, .. }) in ports.iter().enumerate() {
+        let earlier = known.entry((protocol, published.ok_or(target))).or_default();
+        if earlier.len() == HOST_IPS_MAX {
+            problems.add_for_valid(
+                OPTION,
+                nth,
+                format!("a port has at most {HOST_IPS_MAX} host addresses: use a subnet"),
+            );
+        } else if earlier.iter().all(|it| it.is_at_other_address(port)) {
+            earlier.push(port);
+        } else if let Some(number) = published {
+            problems.add_for_valid(OPTION, nth, format!("port {number}/{protocol} is published twice"));
+        } else {
+            let problem =
+                "is published twice without a published port: remove one, or specify the published ports";
+            problems.add_for_valid(OPTION, nth, format!("target port {target}/{protocol} {problem}"));
         }
     }
     ports
@@ -74,7 +80,8 @@ pub(super) fn port(
     };
     let host_ip = match wire.host_ip.as_str() {
         "" => Some(None),
-        text => problems.take(entry, text.parse::<HostIp>()).map(Some),
+        text if mode == Some(PortMode::Host) => problems.take(entry, text.parse::<HostIp>()).map(Some),
+        text => problems.take(entry, HostIp::parse_with_loopback(text)).map(Some),
     };
     let traffic = traffic(entry, wire.traffic, problems);
     let port = PublishedPort {

@@ -25,7 +25,7 @@ pub enum HostIpError {
     },
     /// The kernel does not let such packets leave the loopback.
     #[error(
-        "cannot forward traffic for ::1 to a service: use 127.0.0.1, which is also reachable only from the node"
+        "cannot forward traffic for ::1 to a port in host mode: use 127.0.0.1, which is also reachable only from the node"
     )]
     Loopback,
     /// Routers do not forward from or to such addresses (RFC 4291, 2.5.6).
@@ -37,7 +37,7 @@ impl HostIp {
     /// Every IPv4 address.
     pub const ANY_IPV4: Self = Self(IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::UNSPECIFIED, 0)));
 
-    /// `::1`, which only the relay of a standalone container can serve.
+    /// `::1`, which only a relay can serve: that of an ingress port or of a standalone container.
     pub const IPV6_LOOPBACK: Self = Self(IpNet::V6(Ipv6Net::new_assert(Ipv6Addr::LOCALHOST, 128)));
 
     /// Parses a host IP, and also accepts [`Self::IPV6_LOOPBACK`].

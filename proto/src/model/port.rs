@@ -74,6 +74,13 @@ impl PublishedPort {
         }
     }
 
+    /// Returns whether both are one ingress port at different host addresses.
+    pub fn is_at_other_address(&self, other: &Self) -> bool {
+        self.mode == PortMode::Ingress
+            && *self == Self { host_ip: self.host_ip, is_filtered: self.is_filtered, ..*other }
+            && !HostIp::overlap(self.host_ip, other.host_ip)
+    }
+
     /// A port of the tasks' own nodes, at all of their addresses.
     pub fn host(protocol: PortProtocol, published: NonZeroU16, target: NonZeroU16) -> Self {
         Self { mode: PortMode::Host, ..Self::ingress(protocol, published, target) }

@@ -265,7 +265,6 @@ secrets: {key: {external: true}}
 #[test]
 fn what_cannot_be_honored_is_rejected() {
     for keys in [
-        "ports: ['127.0.0.1:81:80', '[::1]:81:80']",
         "ports: [{target: 80, x-allow: office}]",
         "volumes: ['/a:/c:readonly']",
         "volumes: ['/a:/c:nocopy']",

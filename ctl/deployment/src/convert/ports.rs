@@ -59,7 +59,7 @@ impl<'a> ChosenPorts<'a> {
         Self(chosen)
     }
 
-    /// Returns the ports of a service. A port has one host address, so entries that differ only in their address are merged.
+    /// Returns the ports of a service. Entries that together cover all host addresses are merged.
     /// Their allow lists are added to the service's `labels`.
     pub(super) fn publish(
         &self,
@@ -105,11 +105,7 @@ impl<'a> ChosenPorts<'a> {
                     first.host_ip = None;
                     public.push(allow_label(first));
                 }
-                _ => cx.reject(
-                    PUBLISH,
-                    &port.at,
-                    "a port can have only one host address: use a subnet, or omit the address",
-                ),
+                _ => entries.push(port),
             }
         }
         public.into_iter().for_each(|label| _ = labels.entry(label).or_insert_with(|| EVERYONE.to_owned()));
@@ -158,7 +154,7 @@ fn convert(port: Port, cx: &mut Converter) -> Option<At<PublishedPort>> {
         port.set_mode(cx.entry(PUBLISH, &mode, publish::mode)?.value);
     }
     if let Some(host_ip) = host_ip {
-        port.host_ip = cx.entry(PUBLISH, &host_ip, str::parse::<HostIp>)?.to_string();
+        port.host_ip = cx.entry(PUBLISH, &host_ip, HostIp::parse_with_loopback)?.to_string();
     }
     Some(at.with(port))
 }

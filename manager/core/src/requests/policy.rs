@@ -2,7 +2,10 @@
 
 use super::service::ServiceError;
 use crate::state::State;
-use proto::model::{Permission, Service, ServiceSpec, field_path::Field, permission::words};
+use proto::{
+    image_reference::Parts,
+    model::{Permission, Service, ServiceSpec, field_path::Field, permission::words},
+};
 use std::collections::BTreeSet;
 
 /// Refuses a spec that asks for what the cluster does not let it have. What a service has already is not asked for
@@ -15,7 +18,14 @@ pub(super) fn check(
     if present.is_some_and(|service| service.spec.task.runs_as(&spec.task)) {
         return Ok(());
     }
+    if is_swarm_cronjob(&spec.task.container.image.to_string()) {
+        return Err(ServiceError::SwarmCronjob);
+    }
     Ok(check_allowed(state, spec.task.container.needs())?)
+}
+
+fn is_swarm_cronjob(image: &str) -> bool {
+    Parts::split(image).name.rsplit('/').next() == Some("swarm-cronjob")
 }
 
 /// Says that the cluster does not let its containers be confined less in some way.
@@ -64,6 +74,19 @@ mod tests {
 
     fn allow(harness: &mut TestHarness, allowed: &[Permission]) {
         harness.edit_cluster(|cluster| cluster.spec.allowed = allowed.iter().copied().collect());
+    }
+
+    #[test]
+    fn swarm_cronjob_is_rejected() {
+        let state = TestHarness::new().state;
+        for (image, is_rejected) in [
+            ("crazymax/swarm-cronjob:1", true),
+            ("host:5000/swarm-cronjob", true),
+            ("swarm-cronjob/job", false),
+        ] {
+            let checked = check(&state, None, &service("cron").image(image).build());
+            assert_eq!(matches!(checked, Err(ServiceError::SwarmCronjob)), is_rejected, "{image}");
+        }
     }
 
     fn privileged() -> ServiceBuilder {

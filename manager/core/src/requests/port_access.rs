@@ -1,11 +1,12 @@
 //! Decides which of a service's ports are filtered.
 
 use super::service::ServiceError;
-use crate::state::State;
+use crate::state::{State, derived::nodes::name_of, filters_ports};
 use proto::model::{
-    PublishedPort, ServiceSpec, StackSpec,
+    HostIp, Name, PublishedPort, ServiceSpec, StackSpec,
     port_access::{EVERYONE, parse_list},
 };
+use std::collections::BTreeSet;
 
 /// Filters the ports that have an allow list or are private by default. One that is open in the `present` spec stays so, unless
 /// the request closes it.
@@ -24,7 +25,31 @@ pub(super) fn resolve(
         port.is_filtered =
             state.has_private_defaults() && (is_private || lists.contains_key(&port.target.get()));
     }
+    if needs_current_nodes(spec)
+        && present.is_none_or(|it| it.ports != spec.ports)
+        && let Some(node) = state
+            .nodes()
+            .find(|node| node.description.as_ref().is_some_and(|it| !filters_ports(it.feature_level)))
+    {
+        return Err(ServiceError::PortsNeedUpgrade(name_of(node)));
+    }
     Ok(())
+}
+
+/// Returns whether an older node would publish a port to other clients, or at other addresses, than the spec has.
+fn needs_current_nodes(spec: &ServiceSpec) -> bool {
+    let mut numbers = BTreeSet::new();
+    spec.ports.iter().any(|port| {
+        port.is_filtered
+            || port.host_ip == Some(HostIp::IPV6_LOOPBACK)
+            || !numbers.insert((port.protocol, port.published, port.target))
+    })
+}
+
+/// Returns a service whose ports a node of this feature level must not publish, which therefore cannot join.
+pub fn exposed_by(state: &State, feature_level: u32) -> Option<&Name> {
+    let services = state.services().take_while(|_| !filters_ports(feature_level));
+    services.map(|it| &*it.spec).find(|spec| needs_current_nodes(spec)).map(|spec| &spec.name)
 }
 
 /// Makes a deployment close the open ports that are private by default.
@@ -85,6 +110,26 @@ mod tests {
         assert_eq!(closing(&open, &private).count(), 1);
         let listed = resolved(&state, Some(&open), database(Some("192.0.2.7"))).unwrap();
         assert!(listed.ports[0].is_filtered && closing(&open, &listed).count() == 0);
+    }
+
+    #[test]
+    fn no_older_node_publishes_a_private_port() {
+        let mut harness = TestHarness::new();
+        harness.settle();
+        let node = harness.add(crate::testing::node(1));
+        let private = resolved(&harness.state, None, database(None)).unwrap();
+        harness.edit_node(node, |it| it.description.as_mut().unwrap().feature_level = 14);
+        assert!(matches!(
+            resolved(&harness.state, None, database(None)),
+            Err(ServiceError::PortsNeedUpgrade(_))
+        ));
+        assert!(resolved(&harness.state, Some(&private), database(None)).is_ok());
+        assert_eq!(exposed_by(&harness.state, 14), None);
+        harness.edit_node(node, |it| it.description.as_mut().unwrap().feature_level = 15);
+        let db = harness.create(service("db"));
+        harness.update(db, |spec| spec.ports.clone_from(&private.ports));
+        harness.edit_node(node, |it| it.description.as_mut().unwrap().feature_level = 14);
+        assert_eq!([14, 15].map(|level| exposed_by(&harness.state, level)), [Some(&private.name), None]);
     }
 
     #[test]

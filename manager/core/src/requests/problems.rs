@@ -46,6 +46,7 @@ fn field_of(error: &ServiceError) -> Field {
     match error {
         NameTaken(_) | Rename(_) | Route(RouteError::EdgeName) => field::NAME,
         ModeChange(_) => field::MODE,
+        SwarmCronjob => field::IMAGE,
         PortTaken { .. }
         | IngressPortTaken(_)
         | NoPortLeft(_)
@@ -54,6 +55,7 @@ fn field_of(error: &ServiceError) -> Field {
         | NoWayForPorts
         | Allow(_)
         | AllowNeedsUpgrade
+        | PortsNeedUpgrade(_)
         | Route(RouteError::EdgePort(_)) => field::PUBLISH,
         NoIngressForRoutes | Route(_) => field::ROUTE,
         IngressAttached(_) | Alias(_) | NetworkGone(_) => field::NETWORK,

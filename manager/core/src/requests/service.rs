@@ -46,6 +46,18 @@ pub enum ServiceError {
     /// An older manager would ignore an allow list.
     #[error("the allow list of a port needs a final upgrade: run `shoal swarm upgrade --finalize`")]
     AllowNeedsUpgrade,
+    /// An older node would ignore a port's filter or its further addresses.
+    #[error(
+        "node {0} cannot keep a port private or publish it at several addresses until its upgrade is final: run `shoal swarm \
+         upgrade`, or remove the node"
+    )]
+    PortsNeedUpgrade(String),
+    /// The service would start the scheduled jobs a second time.
+    #[error(
+        "Shoal runs the services with `swarm.cronjob.*` labels itself, so swarm-cronjob would start each job a second time: \
+         remove this service"
+    )]
+    SwarmCronjob,
     /// Another service has the name.
     #[error("name `{0}` is already in use by another service: choose another one, or update that service")]
     NameTaken(String),

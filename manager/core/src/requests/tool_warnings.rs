@@ -14,18 +14,8 @@ use std::collections::BTreeSet;
 pub fn tool_warnings(state: &State, spec: &ServiceSpec) -> Vec<String> {
     let has_data = |path: &str| state.volumes_named(&normalize(path)).any(|it| it.contents == Contents::Data);
     let empty = docker_data::paths(&spec.task.container).filter(|path| !has_data(path));
-    let all = empty.map(docker_data::warning).chain(cronjob(spec)).chain(distant_siblings(state, spec));
+    let all = empty.map(docker_data::warning).chain(distant_siblings(state, spec));
     all.map(|warning| format!("service {}: {warning}", spec.name)).collect()
-}
-
-fn cronjob(spec: &ServiceSpec) -> Option<String> {
-    let image = spec.task.container.image.to_string();
-    let name = image.split('@').next()?.rsplit('/').next()?.split(':').next()?;
-    (name == "swarm-cronjob").then(|| {
-        "Shoal runs the services with `swarm.cronjob.*` labels itself, so swarm-cronjob would start each job a second time: \
-         remove this service"
-            .to_owned()
-    })
 }
 
 /// Warns if a service reads its node's containers while others of its stack can run elsewhere. A service that is constrained
@@ -73,25 +63,6 @@ mod tests {
         let kind = MountKind::Bind { source: source.into(), options: Default::default() };
         spec.task.container.mounts.push(Mount { target: "/mnt".into(), read_only: true, kind });
         spec
-    }
-
-    #[test]
-    fn dockers_data_directory_and_swarm_cronjob_get_a_warning() {
-        let state = TestHarness::new().state;
-        assert!(tool_warnings(&state, &in_stack("agent", "/var/lib/docker/volumes/")).is_empty());
-        assert!(tool_warnings(&state, &in_stack("agent", "/var/lib/dockerd")).is_empty());
-        let warnings = tool_warnings(&state, &in_stack("agent", "/var/lib/docker/containers"));
-        assert!(
-            warnings[0].starts_with("service agent: /var/lib/docker/containers is missing"),
-            "{warnings:?}"
-        );
-        for (image, count) in
-            [("crazymax/swarm-cronjob:1", 1), ("host:5000/swarm-cronjob", 1), ("swarm-cronjob/job", 0)]
-        {
-            let mut spec = service("cron").build();
-            spec.task.container.image = image.parse().unwrap();
-            assert_eq!(tool_warnings(&state, &spec).len(), count, "{image}");
-        }
     }
 
     #[test]

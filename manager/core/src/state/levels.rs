@@ -16,6 +16,11 @@ pub(super) const STORAGE_LEVEL: u32 = 14;
 /// any slot but that of an otherwise stateless service with several replicas.
 pub(super) const SINGLE_COPY_LEVEL: u32 = 15;
 
+/// Returns whether a node of a feature level filters ports, and publishes one at several addresses.
+pub(crate) fn filters_ports(level: u32) -> bool {
+    level >= SINGLE_COPY_LEVEL
+}
+
 impl State {
     /// Returns whether the cluster has reached a feature level.
     pub(super) fn has_level(&self, level: u32) -> bool {

@@ -67,8 +67,8 @@ pub struct Mesh {
 /// Where a published port leads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Published {
-    /// At which of the host's addresses it is published; `None` is all of them.
-    pub host_ip: Option<HostIp>,
+    /// The host's addresses at which it is published; `None` is all of them.
+    pub host_ips: BTreeSet<Option<HostIp>>,
     /// The sockets that this node sends new connections to.
     pub backends: BTreeSet<SocketAddr>,
     /// All sockets that serve: connections that go to one of them stay there.
@@ -101,7 +101,7 @@ pub(super) fn ports(
             PortTraffic::LocalFirst | PortTraffic::Cluster => &all,
         };
         let entry = ports.entry(key).or_default();
-        entry.host_ip = port.host_ip;
+        entry.host_ips.insert(port.host_ip);
         entry.backends.extend(chosen.iter().map(socket));
         entry.serving.extend(all.iter().map(socket));
     }
@@ -149,7 +149,9 @@ impl Mesh {
 
     /// Returns the host's side of what is published.
     pub fn openings(&self) -> impl Iterator<Item = Opening> {
-        self.ports.iter().map(|(key, published)| Opening { key: *key, host_ip: published.host_ip })
+        self.ports.iter().flat_map(|(&key, published)| {
+            published.host_ips.iter().map(move |&host_ip| Opening { key, host_ip })
+        })
     }
 
     fn serving(&self, port: &PortKey) -> &BTreeSet<SocketAddr> {

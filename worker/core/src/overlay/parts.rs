@@ -195,7 +195,7 @@ impl Assembly {
         for (key, published) in ports {
             self.is_disjoint &= !mesh.ports.contains_key(&key);
             let entry = mesh.ports.entry(key).or_default();
-            entry.host_ip = published.host_ip;
+            entry.host_ips.extend(published.host_ips);
             entry.backends.extend(published.backends);
             entry.serving.extend(published.serving);
         }

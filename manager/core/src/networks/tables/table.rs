@@ -89,9 +89,11 @@ impl Table {
         if is_owner {
             prefer_ready_followers(state, &mut endpoints);
         }
-        // One that leaves the network is in it as long as one of its tasks is. One that is being removed has given its name up.
-        let is_in = |service: &&Arc<Service>| {
-            !service.removing && (uses_network(network, &service.spec) || !endpoints.is_empty())
+        // One that leaves the network is in it as long as one of its tasks is. One that is being removed has given its name up,
+        // and keeps only its filters.
+        let is_in = |service: &&Arc<Service>| match service.removing {
+            true => !endpoints.is_empty() && closing_ports(network, service).next().is_some(),
+            false => uses_network(network, &service.spec) || !endpoints.is_empty(),
         };
         let service = state.service(id).filter(is_in);
         let entry = service.map(|service| entry(network, service, endpoints, by_hand));
@@ -223,14 +225,15 @@ fn entry(
 ) -> NetworkService {
     let attachment = service.spec.task.attachments.iter().find(|it| it.network == network.id);
     // Other networks have all ports, for SRV records.
-    let is_told = |port: &PublishedPort| !network.spec.ingress || port.is_in_ingress();
-    let route_ports = if network.spec.ingress { service.spec.route_ports() } else { BTreeSet::new() };
+    let is_sent = |port: &PublishedPort| !service.removing && (!network.spec.ingress || port.is_in_ingress());
+    let route_ports =
+        if network.spec.ingress && !service.removing { service.spec.route_ports() } else { BTreeSet::new() };
     NetworkService {
         id: service.id,
         name: service.spec.name.clone(),
         aliases: attachment.map_or_else(BTreeSet::new, |it| it.aliases.clone()),
         vip: service.vips.get(&network.id).copied(),
-        ports: ports::published(service).filter(is_told).collect(),
+        ports: ports::published(service).filter(is_sent).chain(closing_ports(network, service)).collect(),
         holds: service.spec.idle().is_some() && holds(network, &endpoints),
         endpoints,
         by_hand,
@@ -243,6 +246,20 @@ fn entry(
             .unwrap_or_default(),
         edge: network.spec.ingress && service.spec.task.edge,
     }
+}
+
+/// Returns the filtered host-mode ports that a service has given up. Its tasks publish them until they have stopped.
+fn closing_ports<'a>(network: &'a Network, service: &'a Service) -> impl Iterator<Item = PublishedPort> + 'a {
+    let is_current = |port: &PublishedPort| {
+        !service.removing
+            && service
+                .spec
+                .ports
+                .iter()
+                .any(|it| (it.protocol, it.published) == (port.protocol, port.published))
+    };
+    let all = ports::specs(service).filter(|_| network.spec.ingress).flat_map(|spec| spec.host_ports());
+    all.filter(move |port| port.is_filtered && !is_current(port)).copied()
 }
 
 /// Whether connections to a service that may be idle are held in a network while no task serves. Where each node has the network

@@ -110,6 +110,32 @@ fn a_node_outside_of_every_network_knows_of_none() {
 }
 
 #[test]
+fn a_host_mode_port_stays_filtered_until_its_task_has_stopped() {
+    for is_removed in [true, false] {
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
+        harness.settle();
+        let db = harness.create(service("db").host_port(5432));
+        harness.update(db, |spec| spec.ports[0].target = 5432.try_into().unwrap());
+        harness.settle();
+        let filtered = |harness: &TestHarness| {
+            let tables = Tables::default().next(&harness.state);
+            let entries = tables.of_node(node).filter_map(|(_, table)| table.services.get(&db));
+            entries.flat_map(|it| &it.ports).filter(|it| it.is_filtered).count()
+        };
+        assert_eq!(filtered(&harness), 1);
+        match is_removed {
+            true => harness.remove(db),
+            false => harness.update(db, |spec| spec.ports.clear()),
+        }
+        harness.pass();
+        assert_eq!(filtered(&harness), 1, "{is_removed}");
+        harness.settle();
+        assert_eq!(filtered(&harness), 0);
+    }
+}
+
+#[test]
 fn every_network_of_a_service_tells_its_ports_so_that_names_can() {
     let mut harness = TestHarness::new();
     let ids = [1, 2].map(|n| harness.add(node(n)));
