@@ -24,6 +24,7 @@ use crate::{
 use deployment::error::{ComposeErrors, DeployError, explain};
 use docker_core::names::NameError;
 use proto::{error_chain::full_chain, model::Problems, wire::InfoResponse};
+use proto::{error_detail::StatusExt, wire::ErrorReason};
 use std::{fmt, io, path::PathBuf};
 use tonic::{Code, Status};
 
@@ -359,6 +360,8 @@ impl CliError {
             | CliError::NotCompared(_)
             | CliError::Elsewhere(_)
             | CliError::Connect(ConnectError::Host(_)) => 2,
+            _ if self.question().is_some() => proto::model::stack::UNCONFIRMED_EXIT_CODE,
+            CliError::Run(RunError::Unconfirmed { .. }) => proto::model::stack::UNCONFIRMED_EXIT_CODE,
             CliError::Job(failed) => failed.code,
             CliError::Exec(failed) => failed.exit_status(),
             // As docker does, whatever the reason; scripts tell it from what the command itself ends with.
@@ -385,6 +388,12 @@ impl CliError {
             }
             _ => false,
         }
+    }
+
+    /// Returns the effects for which the managers require a confirmation.
+    pub fn question(&self) -> Option<&str> {
+        let CliError::Cluster(statuses) = self else { return None };
+        statuses.iter().find(|it| it.reason() == ErrorReason::ConfirmationRequired).map(Status::message)
     }
 
     /// Formats the error with its causes.
@@ -446,7 +455,6 @@ fn explained(statuses: &[Status]) -> String {
 mod tests {
     use super::*;
     use proto::wire::{ManagerAddr, Role};
-    use proto::{error_detail::StatusExt, wire::ErrorReason};
 
     fn info(state: &str, role: Role) -> InfoResponse {
         let managers = vec![ManagerAddr { addr: "10.0.0.1:2377".into(), ..Default::default() }];

@@ -22,6 +22,9 @@ pub enum DeployError {
     /// The working directory is gone, or is unreadable.
     #[error("cannot read the working directory")]
     WorkingDirectory(#[source] io::Error),
+    /// Git cannot list the files that are code.
+    #[error("cannot tell the project's code from its data: {0}; make 'git ls-files' work in its directory")]
+    TrackedFiles(String),
     /// An RPC failed.
     #[error("{}", explain(.0))]
     Cluster(Status),

@@ -1,9 +1,8 @@
 //! Asks the daemon what an image's name stands for now, so that every node runs the same, at any time.
 
-use crate::frontend::Notice;
 use proto::{
     client::Client,
-    wire::{RegistryLogin, ResolveImageRequest, ResolveImageResponse, Service, ServiceSpec},
+    wire::{RegistryLogin, ResolveImageRequest, ResolveImageResponse, ServiceSpec},
 };
 
 /// Resolves an image to a digest. A failure is only a warning, because nodes can resolve tags too.
@@ -62,16 +61,6 @@ async fn send(client: &Client, image: &str, options: ResolveImageRequest) -> Res
 pub fn image_of(spec: &ServiceSpec) -> &str {
     let container = spec.task.as_ref().and_then(|task| task.container.as_ref());
     container.map_or("", |container| &container.image)
-}
-
-/// Returns the warning for a service whose tag has a new published image, unless its update replaces the tasks anyway.
-pub fn stale_tasks_warning(before: &ServiceSpec, after: &Service) -> Option<Notice> {
-    let spec = after.spec.as_ref().filter(|spec| spec.task == before.task && after.job.is_none())?;
-    let (image, name) = (image_of(spec), &spec.name);
-    Some(Notice::Warning(format!(
-        "image {image} has changed, but the running tasks of service {name} keep the old one: replace them \
-         with `shoal service update --force {name}`"
-    )))
 }
 
 /// Writes what was found out into a service's spec.

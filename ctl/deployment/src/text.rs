@@ -15,7 +15,9 @@ use crate::{
 use proto::{
     client::Client,
     error_chain::full_chain,
+    error_detail::StatusExt,
     model::variables::Variables,
+    wire::ErrorReason,
     wire::{BuildResult, EditStackResponse, RegistryLogin},
 };
 use std::{cell::RefCell, thread};
@@ -23,6 +25,7 @@ use tokio::{
     runtime::Handle,
     sync::{Semaphore, oneshot},
 };
+use tonic::Status;
 use tonic::transport::Channel;
 
 /// Bounds the CPU and memory that pasted stacks take from a manager.
@@ -54,7 +57,7 @@ pub struct TextDeployment {
 /// Deploys a file as the user of `channel`, which leads to a manager. An error is a message for that user.
 ///
 /// It runs on its own thread, because conversion is CPU-bound and a `Report` is not `Sync`.
-pub async fn deploy_text(channel: Channel, stack: TextDeployment) -> Result<EditStackResponse, String> {
+pub async fn deploy_text(channel: Channel, stack: TextDeployment) -> Result<EditStackResponse, Status> {
     let permit = IN_PROGRESS.acquire().await;
     let (runtime, client) = (Handle::current(), Client::for_cluster(channel));
     let (mut sender, receiver) = oneshot::channel();
@@ -66,14 +69,24 @@ pub async fn deploy_text(channel: Channel, stack: TextDeployment) -> Result<Edit
                 // A deployment is one transaction, so it can be canceled at any point.
                 () = sender.closed() => return,
             };
-            let _ = sender.send(outcome.map_err(|error| full_chain(&error)));
+            let _ = sender.send(outcome.map_err(status_of));
         });
     };
     let thread = thread::Builder::new().name("pasted-stack".to_owned()).stack_size(THREAD_STACK_BYTES);
-    thread
-        .spawn(work)
-        .map_err(|error| format!("cannot start a thread for the Compose file: {error}; try again"))?;
-    receiver.await.map_err(|_| "internal error in the Compose conversion: see the server's log".to_owned())?
+    thread.spawn(work).map_err(|error| {
+        Status::unavailable(format!("cannot start a thread for the Compose file: {error}; try again"))
+    })?;
+    receiver
+        .await
+        .map_err(|_| Status::internal("internal error in the Compose conversion: see the server's log"))?
+}
+
+/// Keeps a request for confirmation recognizable.
+fn status_of(error: DeployError) -> Status {
+    match error {
+        DeployError::Cluster(status) if status.reason() == ErrorReason::ConfirmationRequired => status,
+        error => Status::invalid_argument(full_chain(&error)),
+    }
 }
 
 async fn deploy(client: &Client, stack: &TextDeployment) -> Result<EditStackResponse, DeployError> {

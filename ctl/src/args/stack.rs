@@ -141,7 +141,7 @@ pub struct DeployArgs {
     /// Preview the changes, the tasks that would be replaced and their placement, without applying anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Confirm variables that are missing for the first time, and open ports that become private
+    /// Confirm what the deployment asks about, such as missing variables or ports that become private
     #[arg(short, long)]
     pub yes: bool,
     /// Give known databases the current images of their tags; by default they keep theirs

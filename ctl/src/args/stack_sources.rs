@@ -44,7 +44,7 @@ pub struct FollowArgs {
     /// Let the first run remove services of an existing stack
     #[arg(long)]
     pub force: bool,
-    /// Confirm variables that are missing for the first time, and open ports that become private
+    /// Confirm what the deployment asks about, such as missing variables or ports that become private
     #[arg(short, long)]
     pub yes: bool,
 
@@ -64,7 +64,7 @@ pub struct SyncArgs {
     /// Replace the files that Git tracks even if a container has changed them too
     #[arg(long)]
     pub overwrite_project_files: bool,
-    /// Confirm variables that are missing for the first time, and open ports that become private
+    /// Confirm what the deployment asks about, such as missing variables or ports that become private
     #[arg(short, long)]
     pub yes: bool,
 
@@ -118,7 +118,7 @@ pub struct EnvChangeArgs {
     /// Preview the changes to the stack, without storing anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Confirm variables that are missing for the first time, and open ports that become private
+    /// Confirm what the deployment asks about, such as missing variables or ports that become private
     #[arg(short, long)]
     pub yes: bool,
 

@@ -87,9 +87,6 @@ async fn run_into(
     archive: Option<Arc<File>>,
 ) -> Result<Vec<BuildResult>, CliError> {
     let prepared = blocking(move || prepare::all(inputs)).await?;
-    for warning in prepared.iter().flat_map(|build| &build.warnings) {
-        session.printer.note(&format!("WARNING: {warning}"));
-    }
     let client = session.client().await?;
     let mut display =
         Display::new(session, progress, prepared.iter().map(|build| build.name.clone()).collect());

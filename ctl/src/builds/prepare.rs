@@ -33,7 +33,6 @@ pub(super) struct Prepared {
     pub name: String,
     pub options: BuildOptions,
     pub resources: Resources,
-    pub warnings: Vec<String>,
 }
 
 /// Prepares all builds, or reports the errors of all of them.
@@ -72,7 +71,7 @@ fn one(name: &str, mut input: BuildInput) -> Result<Prepared, BuildError> {
             return Err(BuildError::Failed(format!("{file} has {count}:\n{details}")));
         }
     }
-    let mut warnings = Vec::new();
+
     for (id, source) in input.secrets {
         let value = match source {
             SecretSource::Value(value) => value,
@@ -80,8 +79,9 @@ fn one(name: &str, mut input: BuildInput) -> Result<Prepared, BuildError> {
             SecretSource::Env(variable) => match env::var_os(&variable) {
                 Some(value) => value.into_vec(),
                 None => {
-                    warnings.push(format!("secret `{id}` is empty, because {variable} is not set"));
-                    Vec::new()
+                    return Err(BuildError::Failed(format!(
+                        "secret `{id}` has no value: set {variable}, even to nothing"
+                    )));
                 }
             },
         };
@@ -100,7 +100,7 @@ fn one(name: &str, mut input: BuildInput) -> Result<Prepared, BuildError> {
     {
         resources.directories.values().for_each(|directory| directory.load_digests(&cache));
     }
-    Ok(Prepared { name: name.to_owned(), options, resources, warnings })
+    Ok(Prepared { name: name.to_owned(), options, resources })
 }
 
 /// Opens the local contexts, and adds the Dockerfile and all contexts to the options.

@@ -1,6 +1,6 @@
 //! Questions that are answered with y or N before something is lost.
 
-use crate::{error::CliError, printer::Printer};
+use crate::{error::CliError, output::quote, printer::Printer};
 use std::io::{self, BufRead, IsTerminal};
 
 /// Asks, and fails unless the answer is yes. It is read from standard input, be that a terminal or not,
@@ -22,6 +22,12 @@ pub fn ask_in_terminal(printer: &Printer, question: &str) -> Result<bool, CliErr
     }
     printer.aside(format!("{question} [y/N] "));
     agreed(io::stdin().lock()).map_err(CliError::Answer)
+}
+
+/// Asks in a terminal, if a deployment has failed for lack of a confirmation. Returns whether to repeat it with one.
+pub fn confirms<T>(printer: &Printer, outcome: &Result<T, CliError>) -> Result<bool, CliError> {
+    let Some(question) = outcome.as_ref().err().and_then(CliError::question) else { return Ok(false) };
+    ask_in_terminal(printer, &format!("{}. Continue?", quote::one_line(question)))
 }
 
 /// Offers something in a terminal, where an empty line accepts it. Elsewhere it is declined.

@@ -64,6 +64,9 @@ pub async fn report(
             listed = wait(session, client, services, args).await?;
         }
         print(session, &listed, waits && !args.quiet);
+        let new = Vec::from_iter(route_report::newly_skipped(&listed, services).filter(|_| waits));
+        warn(session, route_report::skipped(&listed).filter(|it| !new.contains(it)));
+        faults.extend(new);
         faults.extend(route_report::faults(&listed, services, times::now_ms()).into_iter().filter(|_| waits));
     }
     if faults.is_empty() { Ok(()) } else { Err(CliError::NotLive(faults)) }
@@ -125,7 +128,6 @@ async fn accept_terms(
 }
 
 fn print(session: &Session, listed: &ListRoutesResponse, has_waited: bool) {
-    warn(session, route_report::skipped(listed));
     let lines = if has_waited {
         // Without any proxy, each host has a line about it.
         warn(session, route_report::missing_proxies(listed).filter(|_| listed.proxies_running > 0));

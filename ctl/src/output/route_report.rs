@@ -6,7 +6,7 @@ use health::wording::{ACCEPT_TERMS, certificates_of, why_skipped};
 use proto::{
     model::edge::DEFAULT_ACME_DIRECTORY,
     wire::{
-        ListRoutesResponse, ListedRoute, Service, SiteCertificate,
+        ListRoutesResponse, ListedRoute, Service, ServiceSpec, SiteCertificate, SkippedRouter,
         site_certificate::{Source, State},
     },
 };
@@ -18,10 +18,7 @@ const INTERNAL_CA_HINT: &str = "Clients must trust the cluster's internal CA. Sa
 /// Returns whether a service has routes, or Traefik labels that the managers may have skipped.
 pub fn may_have_routes(service: &Service) -> bool {
     service.spec.as_ref().is_some_and(|spec| {
-        let container = spec.task.iter().filter_map(|task| task.container.as_ref());
-        let mut labels = spec.labels.keys().chain(container.flat_map(|container| container.labels.keys()));
-        spec.routes.as_ref().is_some_and(|routes| !routes.list.is_empty())
-            || labels.any(|key| key.starts_with("traefik."))
+        spec.routes.as_ref().is_some_and(|routes| !routes.list.is_empty()) || !traefik_labels(spec).is_empty()
     })
 }
 
@@ -40,7 +37,36 @@ pub fn is_pending(listed: &ListRoutesResponse) -> bool {
 
 /// Returns a warning for each router or route that is not served.
 pub fn skipped(listed: &ListRoutesResponse) -> impl Iterator<Item = String> {
-    listed.skipped.iter().map(|router| format!("service {}: {}", router.service, why_skipped(router)))
+    listed.skipped.iter().map(describe_skipped)
+}
+
+/// Returns those of [`skipped`] whose service got other routes or Traefik labels with its last change.
+pub fn newly_skipped<'a>(
+    listed: &'a ListRoutesResponse,
+    services: &'a [Service],
+) -> impl Iterator<Item = String> + 'a {
+    let has_changed = |service: &Service, name: &str| {
+        let Some(spec) = service.spec.as_ref().filter(|spec| spec.name == name) else { return false };
+        service
+            .previous_spec
+            .as_ref()
+            .is_none_or(|it| it.routes != spec.routes || traefik_labels(it) != traefik_labels(spec))
+    };
+    listed
+        .skipped
+        .iter()
+        .filter(move |router| services.iter().any(|it| has_changed(it, &router.service)))
+        .map(describe_skipped)
+}
+
+fn describe_skipped(router: &SkippedRouter) -> String {
+    format!("service {}: {}", router.service, why_skipped(router))
+}
+
+fn traefik_labels(spec: &ServiceSpec) -> BTreeSet<(&String, &String)> {
+    let container = spec.task.iter().filter_map(|task| task.container.as_ref());
+    let labels = spec.labels.iter().chain(container.flat_map(|container| &container.labels));
+    labels.filter(|(key, _)| key.starts_with("traefik.")).collect()
 }
 
 /// Returns the last lines of a deployment.

@@ -112,7 +112,7 @@ async fn a_file_from_standard_input_is_deployed_under_the_name_given() {
 }
 
 #[tokio::test]
-async fn a_new_published_image_that_replaces_no_task_is_warned_of() {
+async fn a_new_published_image_replaces_the_tasks_of_a_service_without_a_digest() {
     let fake = Fake::start(script());
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("a.yml").display().to_string();
@@ -131,11 +131,10 @@ async fn a_new_published_image_that_replaces_no_task_is_warned_of() {
                 ..Default::default()
             });
         }
-        let Ran { stderr, .. } = fake.shoal(&deploy).await;
+        fake.shoal(&deploy).await;
         assert_eq!(
-            stderr.contains("`shoal service update --force shop_web`"),
-            replaces_published,
-            "{stderr}"
+            fake.script().applied.last().unwrap().replaced_services == ["shop_web"],
+            replaces_published
         );
     }
 }

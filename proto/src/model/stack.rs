@@ -121,3 +121,5 @@ pub const CONTAINER_NAME_LABEL: &str = "shoal.container-name";
 
 /// The label of a service whose task keeps its writable layer if it restarts on its node with the same spec.
 pub const KEEP_FILES_LABEL: &str = "shoal.keep-files";
+/// The exit code of a deployment that changed nothing, because its effects were not confirmed.
+pub const UNCONFIRMED_EXIT_CODE: u8 = 3;

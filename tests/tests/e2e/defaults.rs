@@ -2,8 +2,12 @@
 
 use crate::access::user_token;
 use anyhow::{Result, ensure};
-use std::{net::TcpListener, process::Command};
+use std::{
+    net::{SocketAddr, TcpListener},
+    process::Command,
+};
 use tests::cluster::{SOON, TestCluster, get, inside, program};
+use tests::typed::{on_terminal, shown_until, typed};
 
 fn cluster(workers: u8) -> Result<TestCluster> {
     let cluster = TestCluster::start(1, workers)?;
@@ -79,6 +83,44 @@ fn a_database_port_admits_the_nodes_and_its_allow_list() -> Result<()> {
 }
 
 #[test]
+fn a_port_is_published_at_each_of_its_host_addresses() -> Result<()> {
+    let cluster = cluster(1)?;
+    let (m1, w1) = (cluster.node("m1"), cluster.node("w1"));
+    let web = format!(
+        "  web: {{<<: *app, command: [sh, -c, 'echo page >/tmp/index.html; httpd -f -h /tmp'], \
+         ports: ['127.0.0.1:8080:80', '[::1]:8080:80', '{}:8080:80']}}",
+        m1.addr()
+    );
+    expect(deploy(&cluster, &web, "", &[])?, true, &[])?;
+    let answers = |from: &_, addr: SocketAddr| inside(from, || get(addr)).map(|response| response.is_ok());
+    for addr in ["127.0.0.1:8080".parse()?, "[::1]:8080".parse()?, (m1.addr(), 8080).into()] {
+        cluster.wait_until(&format!("{addr} answers"), SOON, || answers(&w1.namespace(), addr))?;
+    }
+    ensure!(!answers(&cluster.outside(), (w1.addr(), 8080).into())?);
+    cluster.finish()
+}
+
+#[test]
+fn a_terminal_is_asked_about_an_unset_variable() -> Result<()> {
+    let cluster = cluster(0)?;
+    expect(
+        deploy(&cluster, "  db: {<<: *app, environment: {KEY: $PASSWORD}}", "", &[])?,
+        false,
+        &["PASSWORD"],
+    )?;
+    let line =
+        format!("{} stack deploy -c {}/compose.yaml shop", program()?.display(), cluster.dir().display());
+    for (answer, code) in [("n\n", 3), ("y\n", 0)] {
+        let mut child = on_terminal(&line, &cluster.node("m1").socket())?;
+        shown_until(&mut child, "become empty: PASSWORD. Continue? [y/N] ")?;
+        typed(&mut child, answer)?;
+        let _input = child.stdin.take();
+        ensure!(child.wait_with_output()?.status.code() == Some(code), "{answer}");
+    }
+    cluster.finish()
+}
+
+#[test]
 fn a_route_closes_an_unnumbered_port_after_one_confirmation() -> Result<()> {
     let cluster = cluster(0)?;
     let web =
@@ -101,13 +143,29 @@ fn an_occupied_port_fails_the_deployment_and_rolls_nothing_back() -> Result<()> 
     let web = "  web: {<<: *app, command: [httpd, -f], ports: ['8080:80']}";
     expect(deploy(&cluster, web, "", &["--rollback-on-failure"])?, false, &["node w1 holds port 8080/tcp"])?;
     ensure!(cluster.running("shop_web")?.len() == 1);
+    cluster.shoal(&["stack", "rm", "shop"])?;
+    cluster.shoal(&[
+        "service",
+        "create",
+        "-q",
+        "--name",
+        "api",
+        "--stop-signal",
+        "KILL",
+        "test:1",
+        "httpd",
+        "-f",
+    ])?;
+    let error = cluster.refused(&["service", "update", "-q", "--publish-add", "8080:80", "api"])?;
+    ensure!(error.contains("node w1 holds port 8080/tcp"), "{error}");
     cluster.finish()
 }
 
 #[test]
 fn a_value_is_neither_lost_nor_shown_to_a_viewer() -> Result<()> {
     let cluster = cluster(0)?;
-    let db = "  db: {<<: *app, command: [sh, -c, 'sleep 600', '$PASSWORD'], environment: [PASSWORD], labels: {login: '$PASSWORD', tier: data}}";
+    let db = "  db: {<<: *app, command: [sh, -c, 'sleep 600', '$PASSWORD'], environment: [PASSWORD], labels: {login: '$PASSWORD', tier: data}, \
+              healthcheck: {test: [CMD, sh, -c, 'test ! -e /sick', '$PASSWORD'], interval: 200ms, retries: 1}}";
     expect(deploy(&cluster, db, "", &[])?, false, &["become empty: PASSWORD"])?;
     expect(deploy(&cluster, db, "PASSWORD=hunter2", &[])?, true, &[])?;
     for variables in ["", "PASSWORD="] {
@@ -123,6 +181,10 @@ fn a_value_is_neither_lost_nor_shown_to_a_viewer() -> Result<()> {
 
     let (token, manager) =
         (user_token(&cluster, "eve", "viewer", &[])?, cluster.node("m1").addr().to_string());
+    cluster.shoal(&["exec", "shop_db", "touch", "/sick"])?;
+    let tasks = || cluster.shoal(&["service", "ps", "--no-trunc", "shop_db"]);
+    cluster.wait_until("the task is unhealthy", SOON, || Ok(tasks()?.contains("health probe failed")))?;
+    ensure!(!tasks()?.contains("hunter"));
     for line in ["service inspect shop_db", "events --since 10m --until 0s"] {
         let mut command = Command::new(program()?);
         command

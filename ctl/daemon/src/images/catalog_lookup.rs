@@ -50,9 +50,9 @@ pub(crate) async fn resolve(
             Some(_) => warn(format!(
                 "image {asked} was loaded from an archive or tagged locally, not pulled: each node that runs it must have it under that name"
             )),
-            None if is_internal => warn(format!(
-                "cannot resolve image {asked} to a digest: only a manager can, and only after all managers have been upgraded"
-            )),
+            None if is_internal => {
+                warn(format!("cannot resolve image {asked} to a digest: run this on a manager"))
+            }
             None => Ok(None),
         };
     };

@@ -27,7 +27,7 @@ use proto::{
     wire::{ClusterSpec as ClusterSpecMessage, InitRequest},
 };
 use std::time::{Duration, SystemTime};
-use tracing::info;
+use tracing::{info, warn};
 use worker::{check_encryption, own_network, surrounded};
 
 const TUNNEL_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -101,10 +101,13 @@ impl Node {
             let has_reported = |state: &State| {
                 state.cluster().and_then(|it| it.encryption).is_none_or(|it| it.mtu.is_some())
             };
-            let _ = tokio::time::timeout(TUNNEL_REPORT_TIMEOUT, async {
+            let reported = tokio::time::timeout(TUNNEL_REPORT_TIMEOUT, async {
                 states.wait_for(has_reported).await.is_ok()
-            })
-            .await;
+            });
+            if reported.await != Ok(true) {
+                // The cluster exists and works. A tunnel that stays down is a problem in `status`.
+                warn!("the tunnel has not reported yet");
+            }
         }
         info!(cluster = %membership.cluster, node = %membership.node, "cluster created");
         Ok(Initialized { membership, worker_token: tokens.0, manager_token: tokens.1 })

@@ -105,9 +105,7 @@ impl SourcesService {
         caller: Caller,
         deployment: TextDeployment,
     ) -> Result<EditStackResponse, Status> {
-        deployment::deploy_text(self.node.manager_channel(caller), deployment)
-            .await
-            .map_err(Status::invalid_argument)
+        deployment::deploy_text(self.node.manager_channel(caller), deployment).await
     }
 
     /// Runs `shoal stack diff` on the repository's head, with the new variables.

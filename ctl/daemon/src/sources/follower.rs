@@ -12,7 +12,7 @@ use manager_core::{
     sources::{self, OutputBuffer, runs, schedule::Schedule},
     state::{
         Transaction,
-        records::sources::{Repository, Run, RunState, Source, Sources, Trigger},
+        records::sources::{Repository, Run, Source, Sources, Trigger},
     },
 };
 use proto::{
@@ -150,30 +150,30 @@ impl Follower {
         let canceled =
             async move { drop(states.wait_for(|state| state.source_of_run(token).is_none()).await) };
         // Canceling the command removes its container. Its token is revoked, so it can change nothing more.
-        let has_succeeded = tokio::select! {
+        let exit_code = tokio::select! {
             outcome = self.execute(&checkout, &started, token, &output) => outcome,
             () = canceled => None,
         };
-        if let Some(has_succeeded) = has_succeeded {
-            self.finish(token, has_succeeded, &output).await;
+        if let Some(exit_code) = exit_code {
+            self.finish(token, exit_code, &output).await;
         }
     }
 
-    /// Returns whether the deployment has succeeded, or `None` if the run must be repeated.
+    /// Returns the exit code of the deployment, or `None` if the run must be repeated.
     async fn execute(
         &self,
         checkout: &Checkout,
         source: &Source,
         token: TokenDigest,
         output: &Mutex<OutputBuffer>,
-    ) -> Option<bool> {
+    ) -> Option<i32> {
         let (run, proof) = (source.running()?, Proof::Token(token));
         info!(stack = %self.stack, run = run.number, commit = run.commit, "run started");
         let fail = |reason: &str| {
             let mut output = lock(output);
             output.flush();
             output.push(format!("shoal: error: {reason}\n").as_bytes());
-            Some(false)
+            Some(1)
         };
         if let Some(reason) = &checkout.head.rejection {
             return fail(reason);
@@ -196,20 +196,24 @@ impl Follower {
         };
         match timeout(RUN_TIMEOUT, checkout.run(&self.stack, source, deploy_args(run), caller, collect)).await
         {
-            Ok(Ok(code)) => Some(code == 0),
+            Ok(Ok(code)) => Some(code),
             Ok(Err(BuildRunError::Stopping | BuildRunError::Canceled)) => None,
             Ok(Err(error)) => fail(&full_chain(&error)),
             Err(_) => fail("the run exceeded the limit of one hour; a release that it has started continues"),
         }
     }
 
-    async fn finish(&self, token: TokenDigest, has_succeeded: bool, output: &Mutex<OutputBuffer>) {
-        info!(stack = %self.stack, has_succeeded, "run ended");
+    async fn finish(&self, token: TokenDigest, exit_code: i32, output: &Mutex<OutputBuffer>) {
+        info!(stack = %self.stack, exit_code, "run ended");
         lock(output).flush();
         let output = lock(output).output().clone();
-        let end = if has_succeeded { RunState::Succeeded } else { RunState::Failed }(Clock::wall());
+
         loop {
-            let Some(source) = runs::finish(&self.store.latest(), token, end, output.clone()) else { return };
+            let Some(source) =
+                runs::finish(&self.store.latest(), token, exit_code, output.clone(), Clock::wall())
+            else {
+                return;
+            };
             if self.commit(source).await {
                 return;
             }

@@ -1,7 +1,7 @@
 //! The DNS aliases that `container_name`, `links` and the names of followers give to services.
 //!
 //! An alias applies to a whole network, whereas Docker shows a link only to the container that declares it. A name that would
-//! resolve to several services is therefore omitted.
+//! resolve to several services is therefore omitted, or for a link, which a service relies on, an error.
 
 use super::{networks::Networks, spec::scoped};
 use compose::{At, Report, model::Project};
@@ -10,10 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Aliases by the key of the service and the name of the network.
 pub type Aliases = BTreeMap<(String, String), Vec<At<String>>>;
 
-/// Returns the aliases of a project's services, and warns about the names that cannot be aliases.
+/// Returns the aliases of a project's services, and reports the names that cannot be aliases.
 pub fn implied(project: &Project, stack: &str, networks: &Networks, report: &Report) -> Aliases {
-    let warn =
-        |name: &At<String>, reason: &str| report.warn(&name.place, &name.path, format!("ignored: {reason}"));
+    let reject = |name: &At<String>, reason: &str| report.error(&name.place, &name.path, reason);
     // The services that each name resolves to, by network and lowercase name.
     let mut owners: BTreeMap<(String, String), BTreeSet<&str>> = BTreeMap::new();
     let mut candidates: Vec<(&str, String, &At<String>)> = Vec::new();
@@ -40,7 +39,7 @@ pub fn implied(project: &Project, stack: &str, networks: &Networks, report: &Rep
             let mut shared = networks.with_dns(target);
             shared.retain(|network, _| joined.contains_key(network));
             if shared.is_empty() {
-                warn(&link.service, "the two services share no network: attach both to one");
+                reject(&link.service, "the two services share no network: attach both to one");
             }
             if let Some(alias) = &link.alias {
                 candidates.extend(shared.into_keys().map(|network| (target.key.as_str(), network, alias)));
@@ -55,12 +54,15 @@ pub fn implied(project: &Project, stack: &str, networks: &Networks, report: &Rep
         let owners = &owners[&(network.clone(), name.to_ascii_lowercase())];
         match owners.iter().find(|owner| **owner != key) {
             Some(other) => {
-                warn(
-                    name,
-                    &format!(
-                        "this name also refers to service `{other}` in network {network}: choose another"
-                    ),
+                let reason = format!(
+                    "this name also refers to service `{other}` in network {network}: choose another"
                 );
+                let mut links = project.services.values().flat_map(|it| &it.links);
+                if links.any(|link| link.alias.as_ref().is_some_and(|alias| std::ptr::eq(alias, name))) {
+                    reject(name, &reason);
+                } else {
+                    report.warn(&name.place, &name.path, format!("ignored: {reason}"));
+                }
             }
             None => aliases.entry((key.to_owned(), network)).or_default().push(name.clone()),
         }

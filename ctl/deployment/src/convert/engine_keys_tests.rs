@@ -45,10 +45,9 @@ fn container_names_and_links_become_aliases() {
 
 #[test]
 fn a_name_for_several_services_is_omitted() {
-    let (spec, warnings) = stack(
-        "a: {image: x, links: ['b:db']}, b: {image: x, links: ['a:DB']}, c: {image: x, container_name: shop_a}",
-    );
-    assert_eq!(warnings.len(), 3, "{warnings:?}");
+    let (spec, warnings) =
+        stack("a: {image: x, links: [b]}, b: {image: x, links: [a]}, c: {image: x, container_name: shop_a}");
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
     for key in ["a", "b", "c"] {
         assert_eq!(aliases(&spec, key), [format!("shop_default={key}")]);
     }
@@ -74,13 +73,24 @@ fn volumes_from_copies_binds_and_volumes() {
 fn entries_that_have_no_effect_get_a_warning() {
     for (keys, expected) in [
         ("links: [gone]", "`gone` is not defined"),
-        ("links: [db], networks: [back]", "share no network"),
         ("volumes_from: [gone]", "`gone` is not defined"),
         ("pull_policy: every_12h", "x-follow-image"),
     ] {
         let (_, warnings) =
             stack(&format!("db: {{image: x, scale: 2, volumes: [/v]}}, web: {{image: x, {keys}}}"));
         assert!(matches!(&warnings[..], [only] if only.contains(expected)), "{keys}: {warnings:?}");
+    }
+}
+
+#[test]
+fn a_name_that_would_not_resolve_is_an_error() {
+    for (keys, expected) in [
+        ("links: [db], networks: [back]", "share no network"),
+        ("links: ['db:web']", "also refers to service `web`"),
+    ] {
+        let services = file(&format!("db: {{image: x}}, web: {{image: x, {keys}}}"));
+        let (_, errors, _) = shop_of("f.yml", &[("f.yml", &services)]);
+        assert!(matches!(&errors[..], [only] if only.contains(expected)), "{keys}: {errors:?}");
     }
 }
 

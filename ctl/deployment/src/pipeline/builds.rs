@@ -140,7 +140,7 @@ impl<'a> Plan<'a> {
             } else {
                 format!("its build context {} does not exist", build.context.value)
             };
-            output.warn(format!("service {name} is not built: {reason}"));
+            output.notify(Notice::Note(format!("service {name} is not built: {reason}")));
         }
         source
     }

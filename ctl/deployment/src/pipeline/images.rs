@@ -9,7 +9,7 @@ use crate::{
     project::LoadedProject,
     resolve::{apply, image_of, in_cluster, resolve},
 };
-use compose::{At, Report, model::PullPolicy};
+use compose::{At, model::PullPolicy};
 use docker_core::image::familiar;
 use futures::future::join_all;
 use proto::{
@@ -73,7 +73,6 @@ pub async fn pin(
         }
     }
     let notes = if options.update_databases { Vec::new() } else { choice.keep_databases(spec, &mut answers) };
-    let report = Report::default();
     for service in spec.services.iter().filter_map(|service| service.spec.as_ref()) {
         let image = image_of(service);
         if let Some(policy) = choice.policies.get(&service.name).filter(|it| it.value == PullPolicy::Always)
@@ -88,16 +87,14 @@ pub async fn pin(
             && !is_on_node(client, image).await
             && let Some(policy) = choice.policies.get(&service.name)
         {
-            // Other nodes may have the image.
-            let message = format!(
-                "image {image} is not in the cluster: load or build it, or nodes that lack it will pull it"
-            );
-            report.warn(&policy.place, &policy.path, message);
+            let message =
+                format!("image {image} is not in the cluster: load or build it, or remove this key");
+            return Err(ComposeErrors(vec![read.report.finding(&policy.place, &policy.path, message)]).into());
         }
     }
-    let mut warnings: Vec<String> = report.warnings().iter().map(ToString::to_string).collect();
+
     let specs = spec.services.iter().filter_map(|service| service.spec.as_ref());
-    warnings.extend(specs.filter_map(|spec| choice.kept_digest_warning(spec, &answers)));
+    let mut warnings = Vec::from_iter(specs.filter_map(|spec| choice.kept_digest_warning(spec, &answers)));
     warnings.extend(choice.kept_tags_warning(spec, &answers));
     warnings.extend(choice.apply(spec, &answers).into_iter().map(|resolved| resolved.warning));
     let republished = answers.into_iter().filter(|(_, resolved)| resolved.replaces_published);

@@ -22,6 +22,7 @@ use crate::{
     output::stack_changes,
     parse::choice::ResolveImage,
     project::LoadedProject,
+    resolve::image_of,
 };
 use builds::Plan;
 use images::Pinned;
@@ -195,6 +196,10 @@ impl<'a> Deployment<'a> {
         let built = mem::take(&mut self.built);
         self.pinned = images::pin(self.client, self.project, spec, self.options, logins, built).await?;
         self.pinned.warnings.drain(..).for_each(|warning| self.output.warn(warning));
+        // A service without a digest runs the image that its tag had when its tasks started.
+        let stale =
+            self.pinned.services.iter().filter(|spec| self.pinned.republished.contains(image_of(spec)));
+        self.request.replaced_services.extend(stale.map(|spec| spec.name.clone()));
         Ok(())
     }
 

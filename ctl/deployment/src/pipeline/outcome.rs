@@ -5,7 +5,6 @@ use crate::{
     error::DeployError,
     frontend::Notice,
     output::{ports, release_order, stack_changes, start_first},
-    resolve,
 };
 use docker_core::node::hostname;
 use health::quote;
@@ -53,13 +52,7 @@ pub(super) fn notices(applied: &ApplyStackResponse, pinned: &Pinned) -> Vec<Noti
         .filter_map(|it| Some((it.before.as_ref(), it.after.as_ref()?)));
     notices.extend(ports::notes(changed, &applied.services).into_iter().map(Notice::Note));
     notices.extend(anonymous_volumes::notices(applied, &pinned.services));
-    for before in pinned.services.iter().filter(|spec| pinned.republished.contains(resolve::image_of(spec))) {
-        let after = applied
-            .services
-            .iter()
-            .find(|service| service.spec.as_ref().is_some_and(|spec| spec.name == before.name));
-        notices.extend(after.and_then(|after| resolve::stale_tasks_warning(before, after)));
-    }
+
     notices
 }
 

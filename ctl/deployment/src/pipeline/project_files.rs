@@ -79,13 +79,9 @@ async fn rewrite(
     if let Some(run) = read.run() {
         survey.tracked = Some(git::tracked_in_run(run, Path::new(&read.checkout.directory)));
     } else {
-        match git::tracked_files(Path::new(&read.checkout.directory)).await {
-            Ok(tracked) => survey.tracked = tracked,
-            Err(error) => output.warn(format!(
-                "all project files count as untracked, because `git ls-files` failed: {}",
-                quote::one_line(&error.to_string())
-            )),
-        }
+        let tracked = git::tracked_files(Path::new(&read.checkout.directory)).await;
+        survey.tracked =
+            tracked.map_err(|error| DeployError::TrackedFiles(quote::one_line(&error.to_string())))?;
     }
     survey.find_unsendable(args.project_files_limit);
     request.replaced_services = survey.stale_services();

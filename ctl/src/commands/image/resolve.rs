@@ -1,6 +1,6 @@
 //! Pins the image of a single service, as its flags ask.
 
-pub use deployment::resolve::{apply, image_of, in_cluster, resolve, stale_tasks_warning};
+pub use deployment::resolve::{apply, image_of, in_cluster, resolve};
 
 use super::Session;
 use crate::{args::service::ImageArgs, client::Client, docker_config, error::CliError};

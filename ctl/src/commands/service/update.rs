@@ -52,18 +52,18 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
         {
             resolve::apply(resolved, spec);
         }
+        // The running tasks have the image that the tag named before.
+        if resolved.as_ref().is_some_and(|it| it.replaces_published) && spec.task == before.task {
+            spec.task.get_or_insert_default().force_update += 1;
+        }
         differs.set(differs.get() || *spec != before);
         previous.set(before);
         Ok(())
     };
     let mut service = edit_with(&client, &args.service, login, change).await?;
-    let previous = previous.take();
-    service.previous_spec = Some(previous.clone());
+    service.previous_spec = Some(previous.take());
     session.printer.line(&args.service)?;
-    let has_new_image = resolved.is_some_and(|resolved| resolved.replaces_published);
-    if let Some(warning) = resolve::stale_tasks_warning(&previous, &service).filter(|_| has_new_image) {
-        session.printer.note(&warning.to_string());
-    } else if !differs.get() && service.job.is_none() {
+    if !differs.get() && service.job.is_none() {
         // A misspelled removal changes nothing. A job runs again even without a change.
         session.printer.note(&format!(
             "shoal: warning: nothing was changed: service {} already has these settings",

@@ -16,7 +16,7 @@ use crate::{
     error::CliError,
     output::{
         deploy_summary::{DeployOutcome, Summary},
-        json, quote,
+        json,
     },
 };
 use deployment::{
@@ -24,10 +24,7 @@ use deployment::{
     pipeline::{Deployment, Options, Outcome},
     project,
 };
-use proto::{
-    error_detail::StatusExt,
-    wire::{ApplyStackResponse, ErrorReason, ReleaseOptions},
-};
+use proto::wire::{ApplyStackResponse, ReleaseOptions};
 
 /// Builds a stack's images, applies its spec, and waits for it to converge.
 pub async fn run(session: &Session, mut args: DeployArgs) -> Result<(), CliError> {
@@ -35,14 +32,7 @@ pub async fn run(session: &Session, mut args: DeployArgs) -> Result<(), CliError
     let mut replicated = Vec::new();
     let mut takeover: Option<Takeover> = None;
     let mut accepted = Box::pin(apply(session, &args, &mut takeover)).await;
-    if let Err(CliError::Cluster(statuses)) = &accepted
-        && let Some(question) = statuses.iter().find(|it| it.reason() == ErrorReason::ConfirmationRequired)
-        && takeover.is_none()
-        && confirmation::ask_in_terminal(
-            &session.printer,
-            &format!("{}. Continue?", quote::one_line(question.message())),
-        )?
-    {
+    if takeover.is_none() && confirmation::confirms(&session.printer, &accepted)? {
         args.yes = true;
         accepted = Box::pin(apply(session, &args, &mut takeover)).await;
     }

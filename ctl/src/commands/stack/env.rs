@@ -10,6 +10,7 @@ use super::{
 use crate::{
     args::stack_sources::{EnvChangeArgs, EnvCommand, EnvSetArgs},
     client::Client,
+    commands::confirmation,
     error::CliError,
     output::quote,
     terminal,
@@ -81,7 +82,12 @@ async fn change(
         ..Default::default()
     };
     let client = session.client().await?;
-    let response = client.sources().edit_stack(request).await.map_err(CliError::cluster)?.into_inner();
+    let edit = async |request| client.sources().edit_stack(request).await.map_err(CliError::cluster);
+    let mut edited = edit(request.clone()).await;
+    if confirmation::confirms(&session.printer, &edited)? {
+        edited = edit(EditStackRequest { is_confirmed: true, ..request }).await;
+    }
+    let response = edited?.into_inner();
     if response.differs {
         session.printer.line(quote::escaped_lines(&response.changes).trim_end())?;
     } else if args.dry_run {

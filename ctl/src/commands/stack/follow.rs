@@ -7,7 +7,7 @@ use crate::{
         stack_sources::{FollowArgs, SyncArgs, UnfollowArgs},
     },
     client::Client,
-    commands::{registry::read_password, retry::until_over},
+    commands::{confirmation, registry::read_password, retry::until_over},
     error::CliError,
     terminal,
 };
@@ -37,6 +37,10 @@ pub enum RunError {
         "run {number} of stack {stack} failed{cause}\npush a fix, or retry with 'shoal stack sync {stack}'"
     )]
     Failed { stack: String, number: u64, cause: String },
+    #[error(
+        "run {number} of stack {stack} needs a confirmation{cause}\nto give it, run 'shoal stack sync --yes {stack}'"
+    )]
+    Unconfirmed { stack: String, number: u64, cause: String },
     #[error("run {number} of stack {stack} was canceled by another change: see 'shoal stack source {stack}'")]
     Canceled { stack: String, number: u64 },
 }
@@ -102,9 +106,9 @@ pub async fn sync(session: &Session, args: SyncArgs) -> Result<(), CliError> {
         is_confirmed: args.yes,
     };
     let source = client.sources().sync_stack(request).await.map_err(CliError::cluster)?.into_inner();
-    Waiter::new(session, &source.stack, source.git.map_or(0, |git| git.requested_run), &args.wait)
-        .run(client)
-        .await
+    let waiter =
+        Waiter::new(session, &source.stack, source.git.map_or(0, |git| git.requested_run), &args.wait);
+    Waiter { overwrites_project_files: args.overwrite_project_files, ..waiter }.run(client).await
 }
 
 /// Ends following.
@@ -124,6 +128,8 @@ pub(super) struct Waiter<'a> {
     /// Until then, a failed fetch means that the deploy key is not added yet.
     key_deadline: Option<Instant>,
     has_asked_for_key: bool,
+    /// For the run that a confirmation requests.
+    overwrites_project_files: bool,
     /// The keys that were pinned before, if new ones are printed.
     host_keys: Option<Vec<String>>,
     /// The start of the attempt that is being printed, and the end of its printed output.
@@ -139,6 +145,7 @@ impl<'a> Waiter<'a> {
             args,
             key_deadline: None,
             has_asked_for_key: false,
+            overwrites_project_files: false,
             host_keys: None,
             printed: None,
         }
@@ -148,11 +155,28 @@ impl<'a> Waiter<'a> {
         if self.args.is_detached() {
             return Ok(());
         }
+        let outcome = self.wait(&mut client).await?;
+        let Err(RunError::Unconfirmed { cause, .. }) = &outcome else { return Ok(outcome?) };
+        let question = format!("The run needs a confirmation{cause}\nSync the stack with it?");
+        if !confirmation::ask_in_terminal(&self.session.printer, &question)? {
+            return Ok(outcome?);
+        }
+        let request = SyncStackRequest {
+            stack: self.stack.to_owned(),
+            overwrite_project_files: self.overwrites_project_files,
+            is_confirmed: true,
+        };
+        let source = client.sources().sync_stack(request).await.map_err(CliError::cluster)?.into_inner();
+        (self.number, self.printed) = (source.git.map_or(0, |git| git.requested_run), None);
+        Ok(self.wait(&mut client).await??)
+    }
+
+    async fn wait(&mut self, client: &mut Client) -> Result<Result<(), RunError>, CliError> {
         let request = GetStackSourceRequest { stack: self.stack.to_owned(), first_run: self.number };
-        let outcome = until_over(self.session, &mut client, async |client| {
+        until_over(self.session, client, async |client| {
             Ok(self.observe(client.sources().get_stack_source(request.clone()).await?.into_inner()))
-        });
-        Ok(outcome.await??)
+        })
+        .await
     }
 
     /// Returns the outcome, once there is one.
@@ -166,7 +190,10 @@ impl<'a> Waiter<'a> {
             Some((State::Succeeded, _)) => Some(Ok(())),
             Some((State::Failed, run)) => {
                 let cause = if self.args.quiet { format!(":\n{}", run.error) } else { String::new() };
-                Some(Err(RunError::Failed { stack, number, cause }))
+                Some(Err(match run.needs_confirmation {
+                    true => RunError::Unconfirmed { stack, number, cause },
+                    false => RunError::Failed { stack, number, cause },
+                }))
             }
             Some((State::Canceled | State::Unspecified, _)) => {
                 Some(Err(RunError::Canceled { stack, number }))

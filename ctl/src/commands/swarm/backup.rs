@@ -95,12 +95,9 @@ pub enum BackupFault {
     /// The leader failed to write to the bucket.
     #[error("the backup to the bucket failed, and will be retried: {0}")]
     NotCopied(String),
-    /// The automatic restore of volumes failed.
-    #[error(
-        "the cluster was restored, but not all volumes; they will be retried, or use 'shoal volume restore':\n{}",
-        .0.join("\n")
-    )]
-    VolumesNotRestored(Vec<String>),
+    /// A restore left data or services out.
+    #[error("the cluster was restored, but not completely; 'shoal status' shows what is still missing:\n{}", .0.join("\n"))]
+    NotRestored(Vec<String>),
     /// The wait for services timed out.
     #[error("the cluster was restored, but some services are not running yet: see 'shoal status'")]
     ServicesNotRunning,

@@ -157,8 +157,11 @@ pub(super) async fn restore(session: &Session, request: RestoreFromBucketRequest
         super::founded_anew(&restored.cluster.unwrap_or_default())
     };
     super::backup::print_restored(session, &client, summary).await?;
-    restored.warnings.iter().for_each(|warning| session.printer.warning(warning));
-    let recovered = if nodes_lost { wait_for_recovery(session, &client).await } else { Ok(()) };
+    let recovered = if nodes_lost {
+        wait_for_recovery(session, &client, restored.warnings).await
+    } else {
+        fail_for(restored.warnings)
+    };
     if hold {
         session.printer.line(HELD)?;
     }
@@ -176,16 +179,22 @@ pub(super) async fn resume(session: &Session, args: ResumeArgs) -> Result<(), Cl
     if !args.services && !before.target_url.is_empty() {
         wait_for_copy(&client, before.now).await?;
     }
-    wait_for_recovery(session, &client).await
+    wait_for_recovery(session, &client, Vec::new()).await
 }
 
-/// Waits for the volumes and then the services, and reports those that need the user.
-pub(super) async fn wait_for_recovery(session: &Session, client: &Client) -> Result<(), CliError> {
-    let report = wait_for_volumes(session, client).await?;
-    report.warnings.iter().for_each(|warning| session.printer.warning(warning));
-    if !report.failures.is_empty() {
-        return Err(BackupFault::VolumesNotRestored(report.failures).into());
-    }
+fn fail_for(failures: Vec<String>) -> Result<(), CliError> {
+    if failures.is_empty() { Ok(()) } else { Err(BackupFault::NotRestored(failures).into()) }
+}
+
+/// Waits for the volumes and then the services. Fails with what needs the user, which starts with `failures`.
+pub(super) async fn wait_for_recovery(
+    session: &Session,
+    client: &Client,
+    mut failures: Vec<String>,
+) -> Result<(), CliError> {
+    let mut report = wait_for_volumes(session, client).await?;
+    failures.append(&mut report.failures);
+    fail_for(failures)?;
     let services = Box::pin(wait_for_services(session, client, report.service_ids));
     tokio::select! {
         biased;

@@ -46,8 +46,7 @@ pub(super) async fn take_over(session: &Session, options: RestoreOptions) -> Res
         .line(&format!("Restored the cluster state of {}.", times::go_text(restored.created_at)))?;
     let summary = "The lost manager was removed, and this node is the only manager.\n\n".to_owned();
     print_restored(session, &client, summary).await?;
-    restored.warnings.iter().for_each(|warning| session.printer.warning(warning));
-    wait_for_recovery(session, &client).await
+    wait_for_recovery(session, &client, restored.warnings).await
 }
 
 async fn current(client: &Client) -> Result<StateHolder, CliError> {

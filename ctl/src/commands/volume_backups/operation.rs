@@ -161,13 +161,14 @@ async fn until_running(
         Ok(Some((services, overview(client).await?)))
     })
     .await?;
+    let mut waiting = Vec::new();
     // A job is not expected to keep running.
     for service in services.iter().filter(|service| service.job.is_none()) {
         let Some(spec) = service.spec.as_ref().filter(|it| operation.services.contains(&it.name)) else {
             continue;
         };
         match backups.volumes.iter().find(|it| it.is_unreachable && it.services.contains(&spec.name)) {
-            Some(volume) => session.printer.warning(&format!(
+            Some(volume) => waiting.push(format!(
                 "service {} still waits for volume {} on node {}: see 'shoal status'",
                 spec.name, volume.name, volume.hostname
             )),
@@ -177,5 +178,5 @@ async fn until_running(
             }
         }
     }
-    Ok(())
+    if waiting.is_empty() { Ok(()) } else { Err(CliError::NotLive(waiting)) }
 }

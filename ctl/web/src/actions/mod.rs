@@ -28,6 +28,8 @@ pub struct Action {
     pub to: Option<u64>,
     /// The newest revision or release that the user saw. A rollback or promotion fails if there is a newer one.
     pub seen: Option<u64>,
+    /// Whether a sync may lose variables or close ports. It comes from the form, never from the URL.
+    pub is_confirmed: bool,
     /// The commands of the backup policy to replace. They come from the cluster, never from the URL.
     pub policy_commands: PolicyCommands,
 }
@@ -42,6 +44,7 @@ impl Action {
             replicas: None,
             to: None,
             seen: None,
+            is_confirmed: false,
             policy_commands: PolicyCommands::default(),
         }
     }
@@ -66,6 +69,7 @@ impl Action {
             replicas,
             to,
             seen,
+            is_confirmed: false,
             policy_commands: PolicyCommands::default(),
         })
     }
@@ -154,6 +158,7 @@ impl Action {
                         "For example " code { "@hourly" } ", " code { "0 3 * * *,keep=90d" } ", or " code { "off" } "."
                     }
                 }
+                @if self.kind == Kind::SyncStack { (ui::confirm_run()) }
                 (ui::command(&self.command()))
                 div #dialog-error {}
                 footer.buttons {
@@ -168,6 +173,7 @@ impl Action {
 /// Applies the action of a submitted dialog.
 pub async fn submit(api: &Api, mut action: Action, form: &Params) -> Result<Response, Status> {
     action.replicas = form.number("replicas")?.or(action.replicas);
+    action.is_confirmed = !form.get("confirm").is_empty();
     if action.kind == Kind::Schedule {
         action.value = form.get("policy").trim().to_owned();
         action.load_policy_commands(api).await?;

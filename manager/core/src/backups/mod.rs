@@ -73,7 +73,7 @@ pub use phases::{
     record_discarded,
 };
 pub use plan::{Planned, snapshot_id, start};
-pub use policy::{declare_policies, moves_with_node, policy_of, set_policy};
+pub use policy::{declare_policies, moves_with_node, policy_of, removed_schedules, set_policy};
 pub use repositories::{destinations, maintainable, sources, update_set};
 pub use retention::{expire_with, expired};
 pub use runners::runners;

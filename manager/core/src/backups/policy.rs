@@ -14,7 +14,7 @@ use crate::{
         ownership::mounting_stacks,
     },
     state::{
-        State, Transaction,
+        Change, State, Transaction,
         derived::{
             claims::{is_host_path, named_sources},
             volume_binding::is_of_one_task,
@@ -115,7 +115,7 @@ pub fn set_policy(
     let mut warnings = Vec::from_iter(
         policy.as_ref().filter(|it| it.cron.is_some()).and_then(|it| placement_warning(state, it)),
     );
-    warnings.extend(key_reminder(state, policy.iter()));
+
     if volume.is_empty() {
         if user.is_some_and(|user| user.level < UserRole::Admin || !user.stacks.is_empty()) {
             return Err(BackupError::DefaultDenied);
@@ -127,7 +127,7 @@ pub fn set_policy(
         }
         let known = state.backups().default_policy.as_ref();
         if let Some(policy) = &policy {
-            warnings.extend(check_keep(known, policy, "the default backup policy")?);
+            check_keep(policy, "the default backup policy")?;
         }
         // Version 0.4 would take a stored `off` for that of each volume.
         let is_deferred = !state.protects_data() && policy.as_ref().is_some_and(|it| it.cron.is_none());
@@ -161,7 +161,7 @@ pub fn set_policy(
     }
     if let Some(policy) = &policy {
         check_copies(state, volume, policy)?;
-        warnings.extend(check_keep(known, policy, &format!("the backup policy of volume {volume}"))?);
+        check_keep(policy, &format!("the backup policy of volume {volume}"))?;
     }
     // Until the volume has an owner, another stack may take its name, and would run the commands.
     let has_owner = state.volumes_named(volume).any(|copy| matches!(copy.owner, Owner::Stack(_)));
@@ -197,15 +197,13 @@ pub fn declare_policies(
     for (volume, policy) in policies {
         let known = stored_policies.get(volume).map(|it| &**it);
         let declarer = known.and_then(|known| known.stack.as_deref());
-        warnings.extend(check_keep(known, policy, &format!("x-backup of volume {volume}"))?);
+        check_keep(policy, &format!("x-backup of volume {volume}"))?;
         if declarer == Some(stack) && known.is_some_and(|known| known.policy == *policy) {
             continue;
         }
         let mounts = mounts_of(volume);
         if mounts.is_empty() {
-            warnings.push(format!(
-                "x-backup of volume {volume} has no effect: no service of the stack mounts it"
-            ));
+            // A profile can hide its service.
             continue;
         }
         // A template applies only to the volumes that the stack's own mounts expand to, and those are authorized.
@@ -235,24 +233,32 @@ pub fn declare_policies(
         let policy = Some(stored(known, policy.clone(), Some(stack), now));
         changes.push(BackupChange::SetPolicy { volume: Some(volume.clone()), policy });
     }
-    if !changes.is_empty() {
-        warnings.extend(key_reminder(state, policies.values()));
-    }
+
     for (volume, known) in stored_policies {
         // A deployment of a part of the stack must not end the backups of the rest.
         let is_omitted =
             || mounts_of(volume).is_empty() && mounting_stacks(state, volume).contains(&Some(stack));
         if known.stack.as_deref() == Some(stack) && !policies.contains_key(volume) && !is_omitted() {
             changes.push(BackupChange::SetPolicy { volume: Some(volume.clone()), policy: None });
-            if known.policy.cron.is_some() {
-                warnings.push(format!(
-                    "this deployment removes the backup policy of volume {volume}, and keeps its snapshots: to keep \
-                     the policy, deploy with its x-backup key"
-                ));
-            }
         }
     }
     Ok((transaction(changes), warnings))
+}
+
+/// Returns a question for each schedule that a result of [`declare_policies`] removes. The default may keep fewer snapshots.
+pub fn removed_schedules(state: &State, declared: &Transaction) -> Vec<String> {
+    let changes = declared.changes.iter().filter_map(|change| match change {
+        Change::ChangeBackups(changes) => Some(changes),
+        _ => None,
+    });
+    let removed = changes.flatten().filter_map(|change| match change {
+        BackupChange::SetPolicy { volume: Some(volume), policy: None } => Some(volume),
+        _ => None,
+    });
+    removed
+        .filter(|volume| state.backups().policies.get(*volume).is_some_and(|it| it.policy.cron.is_some()))
+        .map(|volume| format!("volume {volume} loses its x-backup policy, and its snapshots then expire by the cluster's default"))
+        .collect()
 }
 
 fn stored(
@@ -265,28 +271,9 @@ fn stored(
     Box::new(StoredPolicy { policy, stack: stack.map(str::to_owned), since, covers_all_storage: true })
 }
 
-/// Returns a warning if one of some new policies is the cluster's first schedule.
-fn key_reminder<'a>(state: &State, mut new: impl Iterator<Item = &'a BackupPolicy>) -> Option<String> {
-    let backups = state.backups();
-    let mut known = backups.policies.values().map(|it| &**it).chain(&backups.default_policy);
-    (new.any(|it| it.cron.is_some()) && known.all(|it| it.policy.cron.is_none())).then(|| {
-        "if the managers are lost, snapshots can be restored only with the backup key: store the output of `shoal swarm \
-         backup key` outside the cluster"
-            .to_owned()
-    })
-}
-
-/// Rejects a `keep` below the schedule's interval. Returns a warning instead if the stored policy has the same two values.
-fn check_keep(
-    known: Option<&StoredPolicy>,
-    policy: &BackupPolicy,
-    subject: &str,
-) -> Result<Option<String>, BackupError> {
-    let Err(source) = policy.check_keep() else { return Ok(None) };
-    if known.is_some_and(|known| known.policy.keep == policy.keep && known.policy.cron == policy.cron) {
-        return Ok(Some(format!("{subject} expires no snapshot: {source}")));
-    }
-    Err(BackupError::InvalidPolicy { subject: subject.to_owned(), cause: source })
+/// Rejects a `keep` below the schedule's interval.
+fn check_keep(policy: &BackupPolicy, subject: &str) -> Result<(), BackupError> {
+    policy.check_keep().map_err(|cause| BackupError::InvalidPolicy { subject: subject.to_owned(), cause })
 }
 
 /// Rejects a schedule that cannot run on a volume's copies. A node that is down may return.

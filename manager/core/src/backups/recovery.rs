@@ -50,7 +50,7 @@ pub struct Recovery {
 }
 
 /// Puts a state from the bucket in standby, and removes lost nodes. This precedes the start of its manager, which therefore never has the addresses of removed nodes.
-/// Returns warnings.
+/// Returns the data that is not restored.
 pub fn prepare(state: &mut State, recovery: &Recovery, now: Timestamp) -> Result<Vec<String>, Refusal> {
     if let Keeper::Bucket(target) = &recovery.source {
         let target = state.backups().inherit_verify_limit(target.clone());
@@ -241,7 +241,7 @@ pub fn report(state: &State, now: Timestamp) -> GetRecoveryResponse {
             Some(last) if !last.is_finished() => report.restoring.push(name.clone()),
             _ => match plan(state, set, now, &mut TrialIds::default()) {
                 Ok(_) => report.restoring.push(name.clone()),
-                Err(error) => report.warnings.push(format!("volume {name} is not restored yet: {error}")),
+                Err(error) => report.failures.push(format!("volume {name} is not restored yet: {error}")),
             },
         }
     }
@@ -251,7 +251,7 @@ pub fn report(state: &State, now: Timestamp) -> GetRecoveryResponse {
         if !all_awaited(state).any(|set| set.name == copy.name && set.node == copy.node) {
             let cause = set_of(state, copy).and_then(dump_remedy);
             // `service leave-data` would also give up the service's other volumes.
-            report.warnings.push(format!(
+            report.failures.push(format!(
                 "{} of node {} {}, and {}; supply a copy, or start without this volume with `shoal volume rm --force \
                  --node {} {}`",
                 describe(&copy.name),
@@ -270,7 +270,7 @@ pub fn report(state: &State, now: Timestamp) -> GetRecoveryResponse {
         let (name, constraints) = (&service.spec.name, &service.spec.task.constraints);
         if state.nodes().all(|node| placement::first_unmet(node, constraints).is_some()) {
             let constraints: Vec<_> = constraints.iter().map(ToString::to_string).collect();
-            report.warnings.push(format!(
+            report.failures.push(format!(
                 "no node meets the constraints of service {name} ({}): add or label a node, or run `shoal service \
                  update --constraint-rm CONSTRAINT {name}`",
                 constraints.join(", ")
@@ -371,10 +371,10 @@ pub(super) mod tests {
         harness.settle();
         assert!(harness.state.backups().operations.is_empty());
         assert!(!harness.states(db).contains(&proto::model::TaskState::Running));
-        let warnings = report(&harness.state, harness.now).warnings;
+        let failures = report(&harness.state, harness.now).failures;
         assert!(
-            warnings[0].contains("--snapshot dump -o FILE db") && warnings[0].contains("volume rm --force"),
-            "{warnings:?}"
+            failures[0].contains("--snapshot dump -o FILE db") && failures[0].contains("volume rm --force"),
+            "{failures:?}"
         );
     }
 
@@ -382,7 +382,7 @@ pub(super) mod tests {
     fn a_volume_waits_for_a_node_that_meets_the_constraints() {
         let (mut harness, db) = recovered(service("db").constraint("node.hostname==node-1"), false);
         let found = report(&harness.state, harness.now);
-        assert_eq!((found.restoring.len(), found.warnings.len(), found.service_ids.len()), (0, 2, 0));
+        assert_eq!((found.restoring.len(), found.failures.len(), found.service_ids.len()), (0, 2, 0));
         assert!(!step(&mut harness));
         harness.update(db, |spec| spec.task.constraints.clear());
         assert!(step(&mut harness));

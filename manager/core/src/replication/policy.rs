@@ -97,9 +97,7 @@ pub fn declare_policies(
             continue;
         }
         if !is_mounted(volume) {
-            warnings.push(format!(
-                "x-replication of volume {volume} has no effect: no service of the stack mounts it"
-            ));
+            // A profile can hide its service.
             continue;
         }
         check_declaration(state, user, spec, policies, volume)?;

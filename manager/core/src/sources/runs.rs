@@ -13,6 +13,7 @@ use crate::state::{
     State,
     records::sources::{FetchFailure, Run, RunOutput, RunRequest, RunState, Source, Sources, Trigger},
 };
+use proto::model::stack::UNCONFIRMED_EXIT_CODE;
 use proto::model::{Timestamp, TokenDigest};
 
 const RUNS_MAX: usize = 10;
@@ -75,16 +76,25 @@ pub fn start(mut source: Source, commit: &str, subject: &str, token: TokenDigest
         started_at: now,
         release,
         state: RunState::Running(token),
+        needs_confirmation: false,
         output: RunOutput::default(),
     });
     source
 }
 
-/// Ends the run that has a token. Returns `None` if it was canceled or repeated.
-pub fn finish(state: &State, token: TokenDigest, end: RunState, output: RunOutput) -> Option<Source> {
+/// Ends the run that has a token, with the exit code of its command. Returns `None` if it was canceled or repeated.
+pub fn finish(
+    state: &State,
+    token: TokenDigest,
+    exit_code: i32,
+    output: RunOutput,
+    now: Timestamp,
+) -> Option<Source> {
     let mut source = state.source_of_run(token)?.1.clone();
     let run = source.repository.as_mut()?.runs.last_mut()?;
-    (run.state, run.output) = (end, output);
+    run.state = if exit_code == 0 { RunState::Succeeded(now) } else { RunState::Failed(now) };
+    run.needs_confirmation = exit_code == i32::from(UNCONFIRMED_EXIT_CODE) && state.has_private_defaults();
+    run.output = output;
     Some(source)
 }
 

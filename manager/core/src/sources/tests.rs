@@ -8,7 +8,7 @@ use crate::{
         records::{
             backups::BackupChange,
             releases::{Options, Origin},
-            sources::{Repository, RunOutput, RunState, Trigger},
+            sources::{Repository, RunOutput, Trigger},
         },
     },
     testing::{TestHarness, node, service, stack},
@@ -109,8 +109,8 @@ impl Cluster {
     }
 
     fn fail(&mut self, token: u8, text: &str) {
-        let (end, output) = (RunState::Failed(self.0.now), RunOutput { offset: 0, text: text.into() });
-        self.put(runs::finish(&self.0.state, TokenDigest([token; 32]), end, output).unwrap());
+        let output = RunOutput { offset: 0, text: text.into() };
+        self.put(runs::finish(&self.0.state, TokenDigest([token; 32]), 1, output, self.0.now).unwrap());
     }
 
     /// Deploys services that start in the given order, as `ApplyStack` does.

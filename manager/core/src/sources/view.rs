@@ -123,5 +123,6 @@ fn of_run(run: &Run, has_output: bool) -> wire::StackRun {
         },
         output: if has_output { run.output.text.clone() } else { String::new() },
         output_offset: run.output.offset,
+        needs_confirmation: run.needs_confirmation,
     }
 }

@@ -95,7 +95,7 @@ fn name(text: &str) -> Name {
     text.parse().unwrap()
 }
 
-fn source() -> Source {
+pub(super) fn source() -> Source {
     let (at, token) = (Timestamp(14), TokenDigest([14; 32]));
     let run = |(number, trigger, state)| Run {
         number,
@@ -105,6 +105,7 @@ fn source() -> Source {
         started_at: at,
         release: Some(2),
         state,
+        needs_confirmation: false,
         output: RunOutput { offset: 3, text: "done\n".into() },
     };
     let runs = [

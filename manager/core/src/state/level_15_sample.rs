@@ -21,7 +21,19 @@ fn variables() -> VariableUse {
 
 fn source() -> Source {
     let variables = [("A", "1")].into_iter().collect();
-    Source { variables, untrusted_variables: names("A"), removed_variables: names("B"), ..Source::default() }
+    let mut repository = super::level_14_sample::source().repository;
+    if let Some(it) = &mut repository {
+        (it.webhook, it.user) = ("other".into(), None);
+        it.runs.truncate(2);
+        (it.runs[0].request.is_confirmed, it.runs[1].needs_confirmation) = (true, true);
+    }
+    Source {
+        repository,
+        variables,
+        untrusted_variables: names("A"),
+        removed_variables: names("B"),
+        ..Source::default()
+    }
 }
 
 pub(super) fn add(harness: &mut TestHarness) {

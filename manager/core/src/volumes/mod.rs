@@ -41,5 +41,5 @@ pub use removal::{RemovalError, check_removal, declare_external, is_defined_by_s
 pub(crate) use sharing::Sharing;
 pub(crate) use usage::has_own_copy;
 pub use usage::{VolumeError, adopt, forget, only_copies, per_node_copies, users, waiting_without};
-pub use warnings::{unprobed_warnings, warnings};
+pub use warnings::{missed_adoptions, unprobed_warnings, warnings};
 pub(crate) use writers::{displaced, unfenced_writer};

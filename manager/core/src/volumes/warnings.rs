@@ -1,13 +1,21 @@
 //! Warnings about the data of a request that was admitted.
 
-use super::{Location, Nodes, Sharing, anonymous::missed_adoption, locate, location::hostnames};
+use super::{
+    Location, Nodes, Sharing,
+    anonymous::{adoption_source, missed_adoption},
+    locate,
+    location::hostnames,
+};
 use crate::state::{
     State,
     derived::claims::{claims, describe, first_slot, mounted_name},
     records::volumes::Status,
 };
 use proto::model::{Name, NodeId, ServiceSpec, Template};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cell::LazyCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 /// Returns the warnings for some services: one for each that must wait or cannot adopt its data, and at most one for each volume or host path.
 pub fn warnings(state: &State, services: &[Name]) -> Vec<String> {
@@ -39,6 +47,16 @@ pub fn warnings(state: &State, services: &[Name]) -> Vec<String> {
     }
     waiting.extend(by_name.into_iter().map(|(name, warning)| format!("{} {warning}", describe(&name))));
     waiting
+}
+
+/// Describes each of some services that would start without the data of its last task.
+pub fn missed_adoptions(state: &State, services: &[Name]) -> Vec<String> {
+    let specs = services.iter().filter_map(|name| state.service_named(name)).map(|service| &*service.spec);
+    let sharing = LazyCell::new(|| Sharing::of(state));
+    let adopting = specs.filter(|spec| adoption_source(state, spec, first_slot(spec)).is_some());
+    adopting
+        .filter_map(|spec| missed_adoption(state, spec, &locate(&sharing, spec, first_slot(spec)).ok()?))
+        .collect()
 }
 
 /// Returns a warning for each host path that no node is known to have, if some nodes did not respond to the probe.

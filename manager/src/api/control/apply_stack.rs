@@ -16,7 +16,7 @@ use crate::{
 use manager_core::requests::{port_access, questions};
 use manager_core::{
     authz::{Proof, RequestedImage, check_implicit_volumes, note_volumes, scope_warning, set_scope},
-    backups::declare_policies,
+    backups::{declare_policies, removed_schedules},
     queries::contacts::Liveness,
     reconcile::dry_run::{self, DryRunTask},
     releases::{Deployment, Started, deploy},
@@ -30,7 +30,7 @@ use manager_core::{
             volumes::ProjectPath,
         },
     },
-    volumes::{declare_external, project_paths},
+    volumes::{declare_external, missed_adoptions, project_paths},
 };
 use proto::{
     convert::stack_contents,
@@ -102,11 +102,11 @@ impl ControlService {
             self.add_records(&mut plan, &request)?;
             self.authorize_release(&plan)?;
             check_volumes(&plan.before, &plan.started.whole, &request.rest.external_volumes)?;
-            confirm(&mut plan, &request)?;
+            confirm(&mut plan, &request, &unprobed)?;
             if self.check_on_nodes(&plan, &request, &mut checks).await? {
                 continue;
             }
-            plan.warnings.extend(unprobed.iter().chain(checks.warnings()).cloned());
+            plan.warnings.extend(checks.warnings().cloned());
             if request.rest.dry_run {
                 return self.preview(plan).await;
             }
@@ -168,7 +168,7 @@ impl ControlService {
         Ok(spec)
     }
 
-    /// Asks the nodes for their volumes, and whether they can replicate. Returns warnings about those that did not respond.
+    /// Asks the nodes for their volumes, and whether they can replicate. Returns questions about those that did not respond.
     async fn refresh_storage(&self, request: &StackRequest) -> Result<Vec<String>, Status> {
         let spec = self.scoped_spec(&self.state().await?, request)?;
         let unprobed =
@@ -356,15 +356,19 @@ impl ControlService {
 }
 
 /// Fails if the deployment has effects that the request does not confirm. A dry run that confirms them shows them.
-fn confirm(plan: &mut Plan, request: &StackRequest) -> Result<(), Status> {
+fn confirm(plan: &mut Plan, request: &StackRequest, unprobed: &[String]) -> Result<(), Status> {
     let (whole, rest) = (&plan.started.whole, &request.rest);
     let Some(stack) = whole.state.stack(whole.stack) else { return Ok(()) };
     // The stack has no record of its variables until the upgrade is final.
     let variables = request.spec.variables.clone().unwrap_or_default().into();
     let spec = StackSpec { variables, ..StackSpec::clone(&stack.spec) };
-    let questions = questions::of(&plan.before, &spec, rest.text.as_ref(), &whole.changes);
-    if !questions.is_empty() && !rest.is_confirmed {
-        return Err(Status::failed_precondition(questions.join("; "))
+    let mut questions = questions::of(&plan.before, &spec, rest.text.as_ref(), &whole.changes);
+    questions.extend(removed_schedules(&plan.before, &plan.backup_policies));
+    questions.extend_from_slice(unprobed);
+    // The response has these as warnings anyway.
+    let adoptions = missed_adoptions(&whole.state, &plan.services);
+    if !(rest.is_confirmed || questions.is_empty() && adoptions.is_empty()) {
+        return Err(Status::failed_precondition([questions, adoptions].concat().join("; "))
             .with_reason(wire::ErrorReason::ConfirmationRequired));
     }
     plan.warnings.extend(questions.into_iter().filter(|_| rest.dry_run));

@@ -18,6 +18,7 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
 };
+use tests::typed;
 use tests::{
     cluster::{SOON, TestCluster},
     typed::with_input,
@@ -237,6 +238,19 @@ fn a_repository_is_deployed_on_push_and_reaches_only_its_stack() -> Result<()> {
     server.copy.push("Mount a host path")?;
     shoal(&cluster, &format!("stack follow --reset-host-keys --user ops app {url}"))?;
     in_task("ls /host/passwd")?;
+
+    server.copy.write("app/compose.override.yaml", "services: {web: {labels: {new: '$NEW'}}}")?;
+    let commit = server.copy.push("Use an unset variable")?;
+    await_run(&cluster, "app", &commit, "failed")?;
+    rejected(&cluster, "stack sync app", "shoal stack sync --yes app")?;
+    let mut terminal = typed::on_terminal(
+        &format!("{} stack sync app", tests::cluster::program()?.display()),
+        &cluster.node("m1").socket(),
+    )?;
+    ensure!(typed::shown_until(&mut terminal, "[y/N] ")?.contains("become empty: NEW"));
+    typed::typed(&mut terminal, "y\n")?;
+    let _input = terminal.stdin.take();
+    ensure!(terminal.wait_with_output()?.status.success());
 
     // This stack is never deployed, and its name is a prefix of the other's ID.
     let id = shoal(&cluster, "stack ls --format {{.ID}}")?;

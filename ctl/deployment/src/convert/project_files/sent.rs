@@ -50,10 +50,9 @@ impl Planner<'_> {
             && Local::of(&survey.checkout.directory, path).has_contents()
         {
             let node = &node.hostname;
-            self.warn(
-                &at,
-                &format!("has moved to a volume on node {node}, which receives only files that Git tracks"),
-            );
+            self.plan.decisions.insert(format!(
+                "{path}: has moved to a volume on node {node}, which receives only files that Git tracks"
+            ));
         }
     }
 

@@ -16,10 +16,11 @@ fn a_volumes_policy_overrides_its_templates_which_overrides_the_default() {
     let (mut cluster, spec) = (Cluster::with(db()), stack("shop").service(db()).build());
     let cron = |cluster: &Cluster| cluster.status().policy.unwrap().cron;
     let declare = |cluster: &mut Cluster, policies: &BTreeMap<String, BackupPolicy>| {
-        let (declared, warnings) =
+        let (declared, _) =
             declare_policies(&cluster.harness.state, None, &spec, policies, cluster.harness.now).unwrap();
+        let questions = crate::backups::removed_schedules(&cluster.harness.state, &declared);
         cluster.harness.apply(&declared);
-        (declared.changes.len(), warnings.len())
+        (declared.changes.len(), questions.len())
     };
     assert!(cluster.status().is_unprotected);
     cluster.set_policy("", "@daily");
@@ -159,9 +160,7 @@ fn a_keep_below_the_interval_is_rejected_and_a_stored_one_expires_nothing() {
             .harness
             .apply(&transaction(vec![BackupChange::SetPolicy { volume, policy: Some(Box::new(stored)) }]));
     }
-    assert!(
-        warnings(&cluster).iter().all(|it| it.as_ref().is_some_and(|it| it.contains("expires no snapshot")))
-    );
+
     (0..5).for_each(|_| cluster.take_snapshot());
     let (state, set) = (&cluster.harness.state, cluster.set());
     assert_eq!(expired(state, &set, destinations(state, &set)[0], cluster.harness.now + DAY), [""; 0]);
@@ -193,18 +192,14 @@ fn snapshots_expire_with_their_stack_unless_they_are_older() {
 }
 
 #[test]
-fn only_the_first_schedule_asks_to_save_the_key() {
+fn a_viewer_does_not_read_the_commands_of_a_policy() {
     let mut cluster = Cluster::with(db());
-    for (volume, policy, asks) in [(DATA, "off", false), (DATA, "@daily", true), ("", "@hourly", false)] {
-        let (set, warnings) = set_policy(
-            &cluster.harness.state,
-            None,
-            volume,
-            Some(policy.parse().unwrap()),
-            cluster.harness.now,
-        )
-        .unwrap();
-        assert_eq!(warnings.iter().any(|it| it.contains("shoal swarm backup key")), asks, "{policy}");
-        cluster.harness.apply(&set);
+    let policy = BackupPolicy { before: vec!["hunter2".into()], .."@daily".parse().unwrap() };
+    let (set, _) = set_policy(&cluster.harness.state, None, DATA, Some(policy), cluster.harness.now).unwrap();
+    cluster.harness.apply(&set);
+    for (level, word) in [(UserRole::Viewer, "***"), (UserRole::Operator, "hunter2")] {
+        let user = User { level, ..operator_of(&[]) };
+        let listed = list(&cluster.harness.state, Some(&user), &Default::default(), cluster.harness.now);
+        assert_eq!(listed.volumes[0].policy.as_ref().unwrap().before, [word]);
     }
 }

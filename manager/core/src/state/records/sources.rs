@@ -115,6 +115,9 @@ pub struct Run {
     pub release: Option<u64>,
     /// Its state.
     pub state: RunState,
+    /// Whether it failed only because nobody confirmed its effects.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_confirmation: bool,
     /// The end of its output, once it has ended.
     pub output: RunOutput,
 }

@@ -145,6 +145,7 @@ fn a_deployment_warns_if_the_new_task_cannot_adopt_the_volume() {
         harness.update(web, |spec| spec.task.container.mounts = mounts);
         harness.edit_node(home, edit);
         let warned = warnings(&harness.state, &["site".parse().unwrap()]);
+        assert_eq!(crate::volumes::missed_adoptions(&harness.state, &["site".parse().unwrap()]), warned);
         assert_eq!(warned.len(), usize::from(cause.is_some()), "{cause:?}: {warned:?}");
         assert!(cause.is_none_or(|cause| warned[0].contains(cause)), "{warned:?}");
     }
