@@ -40,13 +40,17 @@ pub fn skipped(listed: &ListRoutesResponse) -> impl Iterator<Item = String> {
     listed.skipped.iter().map(describe_skipped)
 }
 
-/// Returns those of [`skipped`] whose service got other routes or Traefik labels with its last change.
+/// Returns those of [`skipped`] whose service is among the `changed`, and got other routes or Traefik labels.
 pub fn newly_skipped<'a>(
     listed: &'a ListRoutesResponse,
     services: &'a [Service],
+    changed: &'a [&str],
 ) -> impl Iterator<Item = String> + 'a {
     let has_changed = |service: &Service, name: &str| {
-        let Some(spec) = service.spec.as_ref().filter(|spec| spec.name == name) else { return false };
+        let Some(spec) = service.spec.as_ref().filter(|spec| spec.name == name && changed.contains(&name))
+        else {
+            return false;
+        };
         service
             .previous_spec
             .as_ref()

@@ -19,6 +19,7 @@ use proto::{
     model::{Constraint, PayloadKind, Preference, Problems},
     wire,
 };
+use std::collections::BTreeSet;
 
 /// Says what is wrong with the options themselves, before any spec is known.
 pub fn check(args: &UpdateArgs, variable: &dyn Fn(&str) -> Option<String>) -> Result<(), Problems> {
@@ -73,9 +74,17 @@ fn ports(args: &UpdateArgs, ports: &mut Vec<wire::PublishedPort>, problems: &mut
     let removed = each(problems, "--publish-rm", &args.publish_rm, TargetPort::parse);
     ports.retain(|port| !removed.iter().any(|target| target.matches(port)));
     let added = each(problems, "--publish-add", &args.publish_add, publish::parse);
-    for port in added.into_iter().flatten() {
-        lists::put(ports, port, |old, new| (old.target, old.protocol) == (new.target, new.protocol));
+    // The ports of a target are replaced together, in the place of the first.
+    let mut added = added.concat();
+    let key = |port: &wire::PublishedPort| (port.target, port.protocol);
+    let replaced = BTreeSet::from_iter(added.iter().map(key));
+    for old in std::mem::take(ports) {
+        match replaced.contains(&key(&old)) {
+            true => ports.extend(added.extract_if(.., |new| key(new) == key(&old))),
+            false => ports.push(old),
+        }
     }
+    ports.append(&mut added);
 }
 
 fn placement(args: &UpdateArgs, task: &mut wire::TaskSpec, problems: &mut Problems) {

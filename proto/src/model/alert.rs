@@ -282,12 +282,17 @@ pub struct Incident {
     pub effects: Vec<Incident>,
 }
 
-/// Introduces the output of a hook or a probe in a task's error. Alerts leave the cluster, so they end before it.
+/// Introduces the output of a hook, a probe or a backup command in an error. Alerts leave the cluster, so they end before it.
 pub const OUTPUT_MARK: &str = "; output: ";
+
+/// Cuts an error off at [`OUTPUT_MARK`].
+pub fn remove_output(error: &mut String) {
+    error.truncate(error.find(OUTPUT_MARK).unwrap_or(error.len()));
+}
 
 impl From<wire::Incident> for Incident {
     fn from(mut incident: wire::Incident) -> Self {
-        incident.reason.truncate(incident.reason.find(OUTPUT_MARK).unwrap_or(incident.reason.len()));
+        remove_output(&mut incident.reason);
         Self {
             subject: incident.subject,
             name: incident.name,

@@ -91,12 +91,25 @@ fn a_port_is_published_at_each_of_its_host_addresses() -> Result<()> {
          ports: ['127.0.0.1:8080:80', '[::1]:8080:80', '{}:8080:80']}}",
         m1.addr()
     );
-    expect(deploy(&cluster, &web, "", &[])?, true, &[])?;
+    expect(deploy(&cluster, &web, "", &[])?, true, &["is private to each node"])?;
     let answers = |from: &_, addr: SocketAddr| inside(from, || get(addr)).map(|response| response.is_ok());
     for addr in ["127.0.0.1:8080".parse()?, "[::1]:8080".parse()?, (m1.addr(), 8080).into()] {
         cluster.wait_until(&format!("{addr} answers"), SOON, || answers(&w1.namespace(), addr))?;
     }
     ensure!(!answers(&cluster.outside(), (w1.addr(), 8080).into())?);
+    cluster.shoal(&["service", "update", "-q", "--publish-add", "127.0.0.1:8080:80", "shop_web"])?;
+    ensure!(cluster.shoal(&["service", "ls", "--format", "{{.Ports}}"])? == "127.0.0.1:8080->80/tcp\n");
+    cluster.finish()
+}
+
+#[test]
+fn a_skipped_router_fails_only_the_deployment_that_adds_it() -> Result<()> {
+    let cluster = cluster(0)?;
+    cluster.shoal(&["swarm", "update", "--traefik-labels"])?;
+    let web =
+        "  web: {<<: *app, labels: ['traefik.enable=true', 'traefik.tcp.routers.db.rule=HostSNI(`*`)']}";
+    expect(deploy(&cluster, web, "", &[])?, false, &["nothing is rolled back", "is not served"])?;
+    expect(deploy(&cluster, web, "", &[])?, true, &["is not served"])?;
     cluster.finish()
 }
 

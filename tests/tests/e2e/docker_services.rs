@@ -56,7 +56,8 @@ fn dockers_client_leads_a_service_through_its_life() -> Result<()> {
             ensure!(refused.contains(field), "{refused}");
         }
 
-        let loopback = cluster.run("m1", &["service", "update", "--publish-add", "[::1]:81:80", "web"])?;
+        let port = "published=81,target=80,mode=host,host-ip=::1";
+        let loopback = cluster.run("m1", &["service", "update", "--publish-add", port, "web"])?;
         ensure!(String::from_utf8_lossy(&loopback.stderr).contains("use 127.0.0.1"), "{loopback:?}");
 
         // What docker has no word for stays.

@@ -101,7 +101,14 @@ impl<'a> ChosenPorts<'a> {
             match (text(&first.host_ip).as_str(), text(&port.host_ip).as_str()) {
                 (first, address) if first == address => {}
                 ("", _) | (_, "") => first.host_ip = None,
-                ("0.0.0.0", "::") | ("::", "0.0.0.0") => {
+                // The list would open the target's other ports too.
+                ("0.0.0.0", "::") | ("::", "0.0.0.0")
+                    if service
+                        .ports
+                        .iter()
+                        .filter(|it| it.target.value == port.target.value)
+                        .all(|it| it.host_ip.is_some()) =>
+                {
                     first.host_ip = None;
                     public.push(allow_label(first));
                 }

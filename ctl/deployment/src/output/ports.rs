@@ -41,7 +41,7 @@ pub fn notes<'a>(
 }
 
 fn audience(spec: &ServiceSpec, port: &PublishedPort) -> String {
-    let is_local = port.host_ip.parse().is_ok_and(|it: HostIp| it.net().addr().is_loopback());
+    let is_local = HostIp::parse_with_loopback(&port.host_ip).is_ok_and(|it| it.net().addr().is_loopback());
     match spec.labels.get(&format!("{ALLOW_LABEL}{}", port.target)).map(String::as_str) {
         _ if is_local => "is private to each node".to_owned(),
         _ if !port.is_filtered => "is public".to_owned(),

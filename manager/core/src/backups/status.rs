@@ -28,6 +28,7 @@ use crate::{
 use proto::{
     hidden_values::HIDDEN,
     model::UserRole,
+    model::alert::remove_output,
     model::{BackupMode, Timestamp, User, writers::is_system_path},
     wire,
 };
@@ -67,13 +68,7 @@ pub fn list(
         .values()
         .filter(|set| !listed.contains(&set.id) && is_wanted(&set.name) && is_shown(&set.owner));
     volumes.extend(removed.map(|set| of_set(state, set, request.all_snapshots, false, now)));
-    if user.is_some_and(|user| user.level < UserRole::Operator) {
-        // They can contain the value of a variable.
-        for policy in volumes.iter_mut().filter_map(|it| it.policy.as_mut()) {
-            let words = policy.command.iter_mut().chain(&mut policy.before).chain(&mut policy.after);
-            words.for_each(|word| HIDDEN.clone_into(word));
-        }
-    }
+
     volumes.sort_by(|one, other| (&one.name, &one.hostname).cmp(&(&other.name, &other.hostname)));
     let mut operations = Vec::from_iter(
         backups
@@ -86,7 +81,7 @@ pub fn list(
         state.volumes().filter(|it| is_wanted(&it.name) && is_shown(&it.owner) && is_left_behind(state, it));
     let stack = stack.as_deref().filter(|it| owns(user, &Owner::Stack((*it).to_owned())));
     let members = stack.map(|stack| stacks::members(state, stack)).unwrap_or_default();
-    wire::ListVolumeBackupsResponse {
+    let mut response = wire::ListVolumeBackupsResponse {
         volumes,
         stack_snapshots: stacks::snapshots(&members),
         has_replaced_data: members
@@ -122,7 +117,24 @@ pub fn list(
             }
         }),
         has_single_key: owns(user, &Owner::None) && has_single_key(state),
+    };
+    if user.is_some_and(|user| user.level < UserRole::Operator) {
+        hide_commands(&mut response);
     }
+    response
+}
+
+/// Hides the commands of policies and their output, which can contain the value of a variable.
+fn hide_commands(response: &mut wire::ListVolumeBackupsResponse) {
+    for volume in response.volumes.iter_mut().chain(&mut response.left_behind) {
+        remove_output(&mut volume.error);
+        let words = volume
+            .policy
+            .iter_mut()
+            .flat_map(|it| it.command.iter_mut().chain(&mut it.before).chain(&mut it.after));
+        words.for_each(|word| HIDDEN.clone_into(word));
+    }
+    response.operations.iter_mut().for_each(|it| remove_output(&mut it.error));
 }
 
 fn of_copy(

@@ -364,9 +364,16 @@ fn confirm(plan: &mut Plan, request: &StackRequest, unprobed: &[String]) -> Resu
     let spec = StackSpec { variables, ..StackSpec::clone(&stack.spec) };
     let mut questions = questions::of(&plan.before, &spec, rest.text.as_ref(), &whole.changes);
     questions.extend(removed_schedules(&plan.before, &plan.backup_policies));
-    questions.extend_from_slice(unprobed);
+    // Only new mounts raise the question of their data, so that it is asked once.
+    let mounts = |state: &State, name| {
+        state.service_named(name).map(|it| it.spec.task.container.mounts.clone()).unwrap_or_default()
+    };
+    let remounted = Vec::from_iter(
+        plan.services.iter().filter(|name| mounts(&plan.before, name) != mounts(&whole.state, name)).cloned(),
+    );
+    if remounted.is_empty() { &mut plan.warnings } else { &mut questions }.extend_from_slice(unprobed);
     // The response has these as warnings anyway.
-    let adoptions = missed_adoptions(&whole.state, &plan.services);
+    let adoptions = missed_adoptions(&whole.state, &remounted);
     if !(rest.is_confirmed || questions.is_empty() && adoptions.is_empty()) {
         return Err(Status::failed_precondition([questions, adoptions].concat().join("; "))
             .with_reason(wire::ErrorReason::ConfirmationRequired));

@@ -33,8 +33,11 @@ impl News {
     pub fn between(before: &State, now: &State) -> Self {
         let is_other = |(was, is): &(Option<&Arc<Service>>, Option<&Arc<Service>>)| match (was, is) {
             (Some(was), Some(is)) => {
-                let told = |service: &Service| (service.spec_version, service.removing);
-                told(was) != told(is) || was.vips != is.vips || was.chosen_ports != is.chosen_ports
+                // The previous spec's filters last as long as its rollout.
+                let key = |it: &Service| {
+                    (it.spec_version, it.removing, it.rollout.as_ref().map(|it| it.state.is_unsettled()))
+                };
+                key(was) != key(is) || was.vips != is.vips || was.chosen_ports != is.chosen_ports
             }
             _ => true,
         };

@@ -252,11 +252,9 @@ fn entry(
 fn closing_ports<'a>(network: &'a Network, service: &'a Service) -> impl Iterator<Item = PublishedPort> + 'a {
     let is_current = |port: &PublishedPort| {
         !service.removing
-            && service
-                .spec
-                .ports
-                .iter()
-                .any(|it| (it.protocol, it.published) == (port.protocol, port.published))
+            && service.spec.ports.iter().any(|it| {
+                (it.protocol, it.published, it.host_ip) == (port.protocol, port.published, port.host_ip)
+            })
     };
     let all = ports::specs(service).filter(|_| network.spec.ingress).flat_map(|spec| spec.host_ports());
     all.filter(move |port| port.is_filtered && !is_current(port)).copied()

@@ -111,7 +111,7 @@ fn a_node_outside_of_every_network_knows_of_none() {
 
 #[test]
 fn a_host_mode_port_stays_filtered_until_its_task_has_stopped() {
-    for is_removed in [true, false] {
+    for change in ["remove", "unpublish", "loopback"] {
         let mut harness = TestHarness::new();
         let node = harness.add(node(1));
         harness.settle();
@@ -124,12 +124,13 @@ fn a_host_mode_port_stays_filtered_until_its_task_has_stopped() {
             entries.flat_map(|it| &it.ports).filter(|it| it.is_filtered).count()
         };
         assert_eq!(filtered(&harness), 1);
-        match is_removed {
-            true => harness.remove(db),
-            false => harness.update(db, |spec| spec.ports.clear()),
+        match change {
+            "remove" => harness.remove(db),
+            "unpublish" => harness.update(db, |spec| spec.ports.clear()),
+            _ => harness.update(db, |spec| spec.ports[0].host_ip = "127.0.0.1".parse().ok()),
         }
         harness.pass();
-        assert_eq!(filtered(&harness), 1, "{is_removed}");
+        assert_eq!(filtered(&harness), 1, "{change}");
         harness.settle();
         assert_eq!(filtered(&harness), 0);
     }

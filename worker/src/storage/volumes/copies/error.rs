@@ -88,7 +88,10 @@ pub enum VolumeStepError {
     )]
     PauseExceeded(String, Duration),
     /// A hook or dump command failed.
-    #[error("the backup policy's command exited with code {code} in task {task}: {stderr}")]
+    #[error(
+        "the backup policy's command exited with code {code} in task {task}{}{stderr}",
+        proto::model::alert::OUTPUT_MARK
+    )]
     Command {
         /// The task's ID.
         task: String,
