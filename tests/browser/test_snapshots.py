@@ -43,8 +43,7 @@ def test_snapshots_are_scheduled_taken_and_restored_also_on_another_node(cluster
     tab.dialog.get_by_label("Policy").fill("@yearly,keep=400d,copies=1")
     expect(tab.dialog.locator(".command code")).to_contain_text("'@yearly,keep=400d,copies=1' trial_data")
     tab.dialog.get_by_role("button", name="Schedule").click()
-    expect(tab.dialog).to_contain_text("backup key")
-    tab.dialog.get_by_role("button", name="Close").click()
+    expect(tab.dialog).to_be_hidden()
     expect(tab.row("All volumes")).to_have_count(2)
     first = cluster.shoal("stack", "snapshots", "-q", "trial").split()[0]
 
