@@ -27,6 +27,9 @@ fn run(cluster: &TestCluster, bucket: &Bucket, part: &str, environment: &[(&str,
     let (script, expected) = (blocks(part, "sh"), blocks(part, "text"));
     ensure!(script.contains("$BUCKET") && !expected.is_empty(), "this part checks nothing: {part}");
     let script = script.replace("--secret-key-stdin", r#"--secret-key-stdin --ca-file "$SSL_CERT_FILE""#);
+    // The example's constraint names a lost node, so its restore is incomplete.
+    let script = script.replace("shoal swarm backup restore", "fails shoal swarm backup restore");
+    let script = format!("fails() {{ if \"$@\"; then exit 1; fi; }}\n{script}");
     let program = program()?;
     ensure!(program.ends_with("shoal"), "the guide runs `shoal`, but the binary is {}", program.display());
     let binaries = program.parent().context("the binary has no directory")?;

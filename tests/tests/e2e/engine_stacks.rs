@@ -37,13 +37,13 @@ fn a_stack_has_container_names_links_fixed_addresses_and_shared_volumes() -> Res
             cluster.run("m1", &["stack", "deploy", option, "-c", &file.display().to_string(), "shop"])?;
         Ok((output.status.success(), String::from_utf8(output.stderr)?))
     };
-    for (from, to, is_valid, expected) in [
-        ("10.77.0.2}", "10.78.0.2}", false, "10.78.0.2 is not a host address of network `shop_back`"),
-        ("pull_policy: never", "scale: 2", false, "multiple tasks would have the same address"),
-        ("test:1", "shoal.internal/absent:1", true, "is not in the cluster: load or build it"),
+    for (from, to, expected) in [
+        ("10.77.0.2}", "10.78.0.2}", "10.78.0.2 is not a host address of network `shop_back`"),
+        ("pull_policy: never", "scale: 2", "multiple tasks would have the same address"),
+        ("test:1", "shoal.internal/absent:1", "is not in the cluster: load or build it"),
     ] {
         let (is_accepted, stderr) = deploy(&SHOP.replace(from, to), "--dry-run")?;
-        ensure!(is_accepted == is_valid && stderr.contains(expected), "{to}: {stderr}");
+        ensure!(!is_accepted && stderr.contains(expected), "{to}: {stderr}");
     }
     let (is_deployed, stderr) = deploy(SHOP, "-q")?;
     ensure!(is_deployed && !stderr.contains("ignored"), "{stderr}");
