@@ -72,17 +72,20 @@ impl VolumeBackupsService {
             let Planned { operation, transaction, mut warnings } = plan(&state).map_err(of_backup)?;
             if self.commit(author, transaction, action(&state, &operation)).await? {
                 warnings.extend(more_warnings);
-                let operation = Some(self.view(&operation));
+                let operation = Some(self.view(author, &operation));
                 return Ok(Response::new(wire::StartVolumeOperationResponse { operation, warnings }));
             }
         }
     }
 
     /// Describes the newest version of an operation.
-    fn view(&self, operation: &Operation) -> wire::VolumeOperation {
+    fn view(&self, author: &Author, operation: &Operation) -> wire::VolumeOperation {
         let state = self.backups.store.latest();
-        let mut view =
-            backups::describe(&state, state.backups().operation(operation.id).unwrap_or(operation));
+        let mut view = backups::describe(
+            &state,
+            author.person.as_ref(),
+            state.backups().operation(operation.id).unwrap_or(operation),
+        );
         self.backups.add_progress(&mut view);
         view
     }
@@ -170,7 +173,7 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
     ) -> Result<Response<wire::VolumeOperation>, Status> {
         let (author, state) = (author_of(&request)?, self.state().await?);
         let operation = backups::find_operation(&state, author.person.as_ref(), &request.get_ref().id);
-        Ok(Response::new(self.view(operation.map_err(of_backup)?)))
+        Ok(Response::new(self.view(&author, operation.map_err(of_backup)?)))
     }
 
     async fn cancel_volume_operation(
@@ -184,7 +187,7 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
                 backups::find_operation(&state, author.person.as_ref(), &id).map_err(of_backup)?;
             let transaction = backups::cancel(&state, operation.id, Clock::wall()).map_err(of_backup)?;
             if self.commit(&author, transaction, format!("cancel: {}", action(&state, operation))).await? {
-                return Ok(Response::new(self.view(operation)));
+                return Ok(Response::new(self.view(&author, operation)));
             }
         }
     }

@@ -106,7 +106,7 @@ pub fn list(
             .clone()
             .filter(|_| owns(user, &Owner::None))
             .unwrap_or_default(),
-        operations: operations.into_iter().map(|it| describe(state, it)).collect(),
+        operations: operations.into_iter().map(|it| describe(state, user, it)).collect(),
         now: now.0,
         state_holder: backups.state_holder.as_ref().filter(|_| owns(user, &Owner::None)).map(|it| {
             wire::StateHolder {
@@ -118,10 +118,14 @@ pub fn list(
         }),
         has_single_key: owns(user, &Owner::None) && has_single_key(state),
     };
-    if user.is_some_and(|user| user.level < UserRole::Operator) {
+    if is_viewer(user) {
         hide_commands(&mut response);
     }
     response
+}
+
+fn is_viewer(user: Option<&User>) -> bool {
+    user.is_some_and(|user| user.level < UserRole::Operator)
 }
 
 /// Hides the commands of policies and their output, which can contain the value of a variable.
@@ -134,7 +138,6 @@ fn hide_commands(response: &mut wire::ListVolumeBackupsResponse) {
             .flat_map(|it| it.command.iter_mut().chain(&mut it.before).chain(&mut it.after));
         words.for_each(|word| HIDDEN.clone_into(word));
     }
-    response.operations.iter_mut().for_each(|it| remove_output(&mut it.error));
 }
 
 fn of_copy(
@@ -276,7 +279,11 @@ fn is_late(
 }
 
 /// Returns an operation's committed state. The leader adds the progress of the current step.
-pub fn describe(state: &State, operation: &Operation) -> wire::VolumeOperation {
+pub fn describe(state: &State, user: Option<&User>, operation: &Operation) -> wire::VolumeOperation {
+    let mut error = operation.error.clone().unwrap_or_default();
+    if is_viewer(user) {
+        remove_output(&mut error);
+    }
     let step = match operation.phase {
         Phase::Queued => "queued",
         Phase::Running => "running",
@@ -293,7 +300,7 @@ pub fn describe(state: &State, operation: &Operation) -> wire::VolumeOperation {
         stack: operation.stack.as_ref().map(|it| it.name.clone()).unwrap_or_default(),
         step: step.to_owned(),
         is_finished: operation.is_finished(),
-        error: operation.error.clone().unwrap_or_default(),
+        error,
         snapshot: operation.volumes.first().map(|it| it.snapshot.clone()).unwrap_or_default(),
         snapshot_created_at: operation.volumes.first().filter(|_| operation.kind.switches()).and_then(|it| {
             Some(state.backups().set(it.snapshot_set()?)?.snapshot(&it.snapshot)?.created_at.0)

@@ -203,3 +203,21 @@ fn a_viewer_does_not_read_the_commands_of_a_policy() {
         assert_eq!(listed.volumes[0].policy.as_ref().unwrap().before, [word]);
     }
 }
+
+#[test]
+fn a_viewer_does_not_read_the_output_of_a_failed_command() {
+    let mut cluster = Cluster::with(db());
+    cluster.set_policy(DATA, "@daily");
+    let id = cluster.start_due().unwrap();
+    cluster.advance(id, Phase::Running).unwrap();
+    cluster.finish(id, Some(&format!("exit code 1{}hunter2", proto::model::alert::OUTPUT_MARK)));
+    for (level, is_shown) in [(UserRole::Viewer, false), (UserRole::Operator, true)] {
+        let (user, state) = (User { level, ..operator_of(&[]) }, &cluster.harness.state);
+        let listed = list(state, Some(&user), &Default::default(), cluster.harness.now);
+        let single = describe(state, Some(&user), &cluster.operation(id));
+        for error in [&listed.volumes[0].error, &listed.operations[0].error, &single.error] {
+            assert!(error.starts_with("exit code 1"), "{error}");
+            assert_eq!(error.contains("hunter2"), is_shown, "{error}");
+        }
+    }
+}
