@@ -49,13 +49,12 @@ pub async fn list(client: &Client) -> Result<ListRoutesResponse, Status> {
 
 /// Waits until the routes of deployed services are served, and prints their URLs or why they are not.
 ///
-/// It fails if a URL or port that a service's last change added does not work. The cluster keeps trying. `changed` names the
-/// services that this command changed.
+/// It fails if a URL or port that a service's last change added does not work. The cluster keeps trying.
 pub async fn report(
     session: &Session,
     client: Client,
     services: &[Service],
-    changed: &[&str],
+
     args: &WaitArgs,
 ) -> Result<(), CliError> {
     let waits = !args.is_detached();
@@ -66,7 +65,7 @@ pub async fn report(
             listed = wait(session, client, services, args).await?;
         }
         print(session, &listed, waits && !args.quiet);
-        let new = Vec::from_iter(route_report::newly_skipped(&listed, services, changed).filter(|_| waits));
+        let new = Vec::from_iter(route_report::newly_skipped(&listed, services).filter(|_| waits));
         warn(session, route_report::skipped(&listed).filter(|it| !new.contains(it)));
         faults.extend(new);
         faults.extend(route_report::faults(&listed, services, times::now_ms()).into_iter().filter(|_| waits));

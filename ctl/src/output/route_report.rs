@@ -40,15 +40,13 @@ pub fn skipped(listed: &ListRoutesResponse) -> impl Iterator<Item = String> {
     listed.skipped.iter().map(describe_skipped)
 }
 
-/// Returns those of [`skipped`] whose service is among the `changed`, and got other routes or Traefik labels.
+/// Returns those of [`skipped`] whose service got other routes or Traefik labels in its last change.
 pub fn newly_skipped<'a>(
     listed: &'a ListRoutesResponse,
     services: &'a [Service],
-    changed: &'a [&str],
 ) -> impl Iterator<Item = String> + 'a {
     let has_changed = |service: &Service, name: &str| {
-        let Some(spec) = service.spec.as_ref().filter(|spec| spec.name == name && changed.contains(&name))
-        else {
+        let Some(spec) = service.spec.as_ref().filter(|spec| spec.name == name) else {
             return false;
         };
         service

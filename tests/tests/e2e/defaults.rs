@@ -103,13 +103,13 @@ fn a_port_is_published_at_each_of_its_host_addresses() -> Result<()> {
 }
 
 #[test]
-fn a_skipped_router_fails_only_the_deployment_that_adds_it() -> Result<()> {
+fn a_skipped_router_fails_the_deployment_also_if_it_is_repeated() -> Result<()> {
     let cluster = cluster(0)?;
     cluster.shoal(&["swarm", "update", "--traefik-labels"])?;
     let web =
         "  web: {<<: *app, labels: ['traefik.enable=true', 'traefik.tcp.routers.db.rule=HostSNI(`*`)']}";
     expect(deploy(&cluster, web, "", &[])?, false, &["nothing is rolled back", "is not served"])?;
-    expect(deploy(&cluster, web, "", &[])?, true, &["is not served"])?;
+    expect(deploy(&cluster, web, "", &[])?, false, &["is not served"])?;
     cluster.finish()
 }
 

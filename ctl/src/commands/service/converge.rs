@@ -53,10 +53,7 @@ pub async fn wait_with_routes(
         .iter()
         .for_each(|line| session.printer.note(line));
     match follow(session, client, service, Goal::Spec, args).await? {
-        Some(client) => {
-            let changed = Vec::from_iter(service.spec.iter().map(|spec| spec.name.as_str()));
-            route::report(session, client, std::slice::from_ref(service), &changed, args).await
-        }
+        Some(client) => route::report(session, client, std::slice::from_ref(service), args).await,
         None => Ok(()),
     }
 }

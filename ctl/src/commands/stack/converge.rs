@@ -31,8 +31,7 @@ pub struct Wait<'a> {
     pub session: &'a Session,
     pub spec: &'a StackSpec,
     pub services: &'a [Service],
-    /// The services that a deployment created or updated, whose skipped routers fail it.
-    pub changed: &'a [&'a str],
+
     pub args: &'a WaitArgs,
     pub rollback_on_failure: bool,
 }
@@ -70,7 +69,7 @@ impl Wait<'_> {
         if !self.args.quiet {
             self.session.printer.note(&format!("verify: Stack {stack} converged"));
         }
-        route::report(self.session, client.clone(), self.services, self.changed, self.args).await?;
+        route::report(self.session, client.clone(), self.services, self.args).await?;
         Ok(outcome)
     }
 

@@ -142,7 +142,7 @@ async fn follow(
     applied: &mut ApplyStackResponse,
 ) -> Result<DeployOutcome, CliError> {
     if args.wait.is_detached() {
-        route::report(session, client, &applied.services, &[], &args.wait).await?;
+        route::report(session, client, &applied.services, &args.wait).await?;
         return Ok(DeployOutcome::Running);
     }
     let spec = applied.stack.as_ref().and_then(|stack| stack.spec.clone()).unwrap_or_default();
@@ -150,16 +150,9 @@ async fn follow(
         session.printer.note(&format!("Release {} of stack {}", release.number, spec.name));
     }
     let rollback_on_failure = args.release.rollback_on_failure;
-    let changed =
-        Vec::from_iter(applied.changes.iter().filter(|it| it.before != it.after).map(|it| it.name.as_str()));
-    let wait = Wait {
-        session,
-        spec: &spec,
-        services: &applied.services,
-        changed: &changed,
-        args: &args.wait,
-        rollback_on_failure,
-    };
+
+    let wait =
+        Wait { session, spec: &spec, services: &applied.services, args: &args.wait, rollback_on_failure };
     let mut result = wait.run(&mut client, &mut applied.release).await;
     if let Some(release) = applied.release.as_ref().filter(|it| !args.snapshot && !it.snapshot.is_empty()) {
         backups::report_automatic(session, &client, &spec.name, release, args.wait.quiet).await;

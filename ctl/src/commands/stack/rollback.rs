@@ -83,7 +83,7 @@ async fn follow(
     let is_restored =
         |name: &str| rollback.services.iter().any(|it| it.name == name && it.changed && !it.is_step);
     services.retain(|it| !it.removing && it.spec.as_ref().is_some_and(|spec| is_restored(&spec.name)));
-    let wait = Wait { session, spec, services: &services, changed: &[], args, rollback_on_failure: false };
+    let wait = Wait { session, spec, services: &services, args, rollback_on_failure: false };
     let outcome = wait.run(client, &mut Some(rollback)).await?;
     if outcome != DeployOutcome::Running {
         verify_delivery(session, spec).await?;
