@@ -15,7 +15,7 @@ use crate::{
         derived::tasks::is_live,
         records::{
             backups::{BackupChange, BackupSet, Operation, OperationId, StoredPolicy},
-            volumes::VolumeRecord,
+            volumes::{Owner, VolumeRecord},
         },
     },
 };
@@ -26,6 +26,9 @@ use std::{sync::LazyLock, time::Duration};
 pub(super) const KEEP: Duration = DAY.saturating_mul(7);
 /// How long a new volume's tasks run before its first snapshot, so that it has an initialized database.
 const FIRST_DELAY: Duration = Duration::from_secs(15);
+
+/// How long a release or a starting task can postpone the first snapshot.
+const FIRST_DELAY_MAX: Duration = Duration::from_secs(600);
 
 pub(super) static POLICY: LazyLock<StoredPolicy> = LazyLock::new(|| StoredPolicy {
     policy: BackupPolicy { keep: KEEP, .."@hourly".parse().expect("it is a schedule") },
@@ -54,16 +57,28 @@ pub(super) fn backoff(set: &BackupSet) -> Duration {
     proto::backoff::delay(HOUR * 2, DAY, set.overruns.saturating_sub(1))
 }
 
-/// Returns when a copy's first snapshot is due; `None` while its first task is starting.
+/// Returns when a copy's first snapshot is due; `None` while one of its tasks is starting. It also waits for the release of its
+/// stack, because a writer that starts during the capture fails it.
 pub(super) fn first_due(state: &State, copy: &VolumeRecord, now: Timestamp) -> Option<Timestamp> {
+    if let Owner::Stack(name) = &copy.owner
+        && let Some(stack) = name.parse().ok().and_then(|name| state.stack_named(&name))
+        && let Some(release) = state.latest_release(stack.id).filter(|it| it.is_running())
+        && release.created_at <= now
+        && now < release.created_at + FIRST_DELAY_MAX
+    {
+        return Some(release.created_at + FIRST_DELAY_MAX);
+    }
     let mut tasks = tasks_using(state, &copy.name, copy.node);
     tasks.retain(|task| is_live(task));
     // A service that keeps failing must not postpone it.
-    if tasks.is_empty() || tasks.iter().any(|task| now.since(task.created_at) > FIRST_DELAY * 40) {
+    if tasks.is_empty() || tasks.iter().any(|task| now.since(task.created_at) > FIRST_DELAY_MAX) {
         return Some(now);
     }
+    if tasks.iter().any(|it| it.status.state < TaskState::Running) {
+        return None;
+    }
     let started =
-        tasks.iter().filter(|it| it.status.state == TaskState::Running).map(|it| it.status.at).min()?;
+        tasks.iter().filter(|it| it.status.state == TaskState::Running).map(|it| it.status.at).max()?;
     // A time in the future is from a clock that is ahead.
     Some(if started > now + FIRST_DELAY { now } else { started + FIRST_DELAY })
 }

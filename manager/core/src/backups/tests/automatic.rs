@@ -154,3 +154,18 @@ fn a_holder_that_is_down_is_not_replaced() {
     cluster.lose(id(2));
     assert!(matches!(remove(&cluster), Err(BackupError::HolderDown(_))));
 }
+
+#[test]
+fn the_first_snapshot_waits_for_every_writer() {
+    let mut cluster = automatic(db());
+    let second = cluster.harness.create(service("second").volume(DATA));
+    cluster.harness.pass();
+    let starting = cluster.harness.live(second).remove(0);
+    cluster.harness.report(&starting, TaskState::Starting);
+    cluster.harness.now = cluster.harness.now + MINUTE;
+    assert_eq!(cluster.start_due(), None);
+    cluster.harness.report(&starting, TaskState::Running);
+    assert_eq!(cluster.start_due(), None);
+    cluster.harness.now = cluster.harness.now + MINUTE;
+    assert!(cluster.start_due().is_some());
+}
