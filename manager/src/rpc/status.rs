@@ -260,6 +260,7 @@ pub fn of_source(error: SourceError) -> Status {
         | SourceError::Following(_)
         | SourceError::Removing(_)
         | SourceError::Changed(_)
+        | SourceError::StaleQuestion(..)
         | SourceError::Unnamed(_)
         | SourceError::Standby
         | SourceError::FirstPrune(..) => Code::FailedPrecondition,

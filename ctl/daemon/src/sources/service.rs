@@ -110,6 +110,9 @@ impl stack_sources_server::StackSources for SourcesService {
         let (author, request) = (author_of(&request)?, request.into_inner());
         let stack = stack_name(&self.state().await?, &request.stack)?;
         let decide = |state: &State| {
+            if request.confirmed_run != 0 {
+                return sources::answer(state, author.person.as_ref(), &stack, request.confirmed_run);
+            }
             let source =
                 sources::sync(state, author.person.as_ref(), &stack, request.overwrite_project_files)?;
             sources::confirm_run(state, source, request.is_confirmed)

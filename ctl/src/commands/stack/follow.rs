@@ -104,11 +104,12 @@ pub async fn sync(session: &Session, args: SyncArgs) -> Result<(), CliError> {
         stack: args.stack,
         overwrite_project_files: args.overwrite_project_files,
         is_confirmed: args.yes,
+        confirmed_run: 0,
     };
     let source = client.sources().sync_stack(request).await.map_err(CliError::cluster)?.into_inner();
-    let waiter =
-        Waiter::new(session, &source.stack, source.git.map_or(0, |git| git.requested_run), &args.wait);
-    Waiter { overwrites_project_files: args.overwrite_project_files, ..waiter }.run(client).await
+    Waiter::new(session, &source.stack, source.git.map_or(0, |git| git.requested_run), &args.wait)
+        .run(client)
+        .await
 }
 
 /// Ends following.
@@ -128,8 +129,7 @@ pub(super) struct Waiter<'a> {
     /// Until then, a failed fetch means that the deploy key is not added yet.
     key_deadline: Option<Instant>,
     has_asked_for_key: bool,
-    /// For the run that a confirmation requests.
-    overwrites_project_files: bool,
+
     /// The keys that were pinned before, if new ones are printed.
     host_keys: Option<Vec<String>>,
     /// The start of the attempt that is being printed, and the end of its printed output.
@@ -145,7 +145,7 @@ impl<'a> Waiter<'a> {
             args,
             key_deadline: None,
             has_asked_for_key: false,
-            overwrites_project_files: false,
+
             host_keys: None,
             printed: None,
         }
@@ -155,20 +155,22 @@ impl<'a> Waiter<'a> {
         if self.args.is_detached() {
             return Ok(());
         }
-        let outcome = self.wait(&mut client).await?;
-        let Err(RunError::Unconfirmed { cause, .. }) = &outcome else { return Ok(outcome?) };
-        let question = format!("The run needs a confirmation{cause}\nSync the stack with it?");
-        if !confirmation::ask_in_terminal(&self.session.printer, &question)? {
-            return Ok(outcome?);
+        // A commit that was pushed meanwhile asks again.
+        loop {
+            let outcome = self.wait(&mut client).await?;
+            let Err(RunError::Unconfirmed { cause, .. }) = &outcome else { return Ok(outcome?) };
+            let question = format!("Run {} needs a confirmation{cause}\nRepeat it with one?", self.number);
+            if !confirmation::ask_in_terminal(&self.session.printer, &question)? {
+                return Ok(outcome?);
+            }
+            let request = SyncStackRequest {
+                stack: self.stack.to_owned(),
+                confirmed_run: self.number,
+                ..Default::default()
+            };
+            let source = client.sources().sync_stack(request).await.map_err(CliError::cluster)?.into_inner();
+            (self.number, self.printed) = (source.git.map_or(0, |git| git.requested_run), None);
         }
-        let request = SyncStackRequest {
-            stack: self.stack.to_owned(),
-            overwrite_project_files: self.overwrites_project_files,
-            is_confirmed: true,
-        };
-        let source = client.sources().sync_stack(request).await.map_err(CliError::cluster)?.into_inner();
-        (self.number, self.printed) = (source.git.map_or(0, |git| git.requested_run), None);
-        Ok(self.wait(&mut client).await??)
     }
 
     async fn wait(&mut self, client: &mut Client) -> Result<Result<(), RunError>, CliError> {

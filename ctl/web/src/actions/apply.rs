@@ -40,14 +40,18 @@ async fn attempt(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
             api.rollback_service(request).await.map(drop)
         }
         Kind::RollBackStack => roll_back_stack(api, action).await,
-        Kind::SyncStack => api
-            .sync_stack(SyncStackRequest {
-                stack: target,
-                is_confirmed: action.is_confirmed,
-                ..Default::default()
-            })
-            .await
-            .map(drop),
+        Kind::SyncStack => {
+            api.sync_stack(SyncStackRequest { stack: target, ..Default::default() }).await.map(drop)
+        }
+        Kind::ConfirmRun => {
+            let confirmed_run = action
+                .seen
+                .filter(|&run| run > 0)
+                .ok_or_else(|| Status::invalid_argument("the action names no run: reload the page"))?;
+            api.sync_stack(SyncStackRequest { stack: target, confirmed_run, ..Default::default() })
+                .await
+                .map(drop)
+        }
         Kind::UnfollowStack => api.unfollow_stack(StackSourceName { stack: target }).await.map(drop),
         Kind::Promote => control_rollout(api, action, Rollout::Promote).await,
         Kind::Resume => control_rollout(api, action, Rollout::Resume).await,

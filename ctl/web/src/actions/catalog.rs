@@ -7,6 +7,7 @@ pub enum Kind {
     RollBack,
     RollBackStack,
     SyncStack,
+    ConfirmRun,
     UnfollowStack,
     Promote,
     Resume,
@@ -90,6 +91,14 @@ pub const ENTRIES: &[Entry] = &[
         command: "stack sync",
         effect: "Deploys the head of the repository, updates images whose tags have moved, and resumes following.",
         is_destructive: false,
+    },
+    Entry {
+        kind: Kind::ConfirmRun,
+        slug: "confirm-run",
+        label: "Confirm",
+        command: "stack sync --yes",
+        effect: "Deploys this run's commit, and accepts what its output asks. A newer commit asks again.",
+        is_destructive: true,
     },
     Entry {
         kind: Kind::UnfollowStack,

@@ -26,10 +26,9 @@ pub struct Action {
     pub replicas: Option<u32>,
     /// The revision or release to roll back to; by default the previous one.
     pub to: Option<u64>,
-    /// The newest revision or release that the user saw. A rollback or promotion fails if there is a newer one.
+    /// The newest revision, release or run that the user saw. A rollback, promotion or confirmation fails if there is a newer one.
     pub seen: Option<u64>,
-    /// Whether a sync may lose variables or close ports. It comes from the form, never from the URL.
-    pub is_confirmed: bool,
+
     /// The commands of the backup policy to replace. They come from the cluster, never from the URL.
     pub policy_commands: PolicyCommands,
 }
@@ -44,7 +43,7 @@ impl Action {
             replicas: None,
             to: None,
             seen: None,
-            is_confirmed: false,
+
             policy_commands: PolicyCommands::default(),
         }
     }
@@ -69,7 +68,7 @@ impl Action {
             replicas,
             to,
             seen,
-            is_confirmed: false,
+
             policy_commands: PolicyCommands::default(),
         })
     }
@@ -158,7 +157,6 @@ impl Action {
                         "For example " code { "@hourly" } ", " code { "0 3 * * *,keep=90d" } ", or " code { "off" } "."
                     }
                 }
-                @if self.kind == Kind::SyncStack { (ui::confirm_run()) }
                 (ui::command(&self.command()))
                 div #dialog-error {}
                 footer.buttons {
@@ -173,7 +171,7 @@ impl Action {
 /// Applies the action of a submitted dialog.
 pub async fn submit(api: &Api, mut action: Action, form: &Params) -> Result<Response, Status> {
     action.replicas = form.number("replicas")?.or(action.replicas);
-    action.is_confirmed = !form.get("confirm").is_empty();
+
     if action.kind == Kind::Schedule {
         action.value = form.get("policy").trim().to_owned();
         action.load_policy_commands(api).await?;
@@ -181,7 +179,12 @@ pub async fn submit(api: &Api, mut action: Action, form: &Params) -> Result<Resp
     let warnings = apply::run(api, &action).await?;
     let is_running = matches!(
         action.kind,
-        Kind::SnapshotStack | Kind::RestoreStack | Kind::UndoRestore | Kind::RestoreVolume | Kind::SyncStack
+        Kind::SnapshotStack
+            | Kind::RestoreStack
+            | Kind::UndoRestore
+            | Kind::RestoreVolume
+            | Kind::SyncStack
+            | Kind::ConfirmRun
     );
     let outcome = html! { p { (ui::Tone::Good.badge(if is_running { "Started" } else { "Applied" })) " " code { (action.command()) } } };
     Ok(match action.kind {

@@ -53,7 +53,6 @@ fn view(cx: &Context, git: &GitSource) -> Markup {
                         label.field { "Deploy as user" input name="user" value=(git.user) placeholder="Default: an operator of this stack"; }
                     }
                     label.checkbox { input type="checkbox" name="force"; "Remove services of an existing stack that the repository lacks" }
-                    (ui::confirm_run())
                 }
             }
             div #follow-error {}
@@ -76,7 +75,7 @@ pub async fn submit(api: &Api, form: &Params) -> Result<Response, Status> {
         password: form.get("password").to_owned(),
         variables: deploy::variables(form)?,
         force: !form.get("force").is_empty(),
-        is_confirmed: !form.get("confirm").is_empty(),
+
         ..Default::default()
     };
     let source = api.follow_stack(request).await?;

@@ -122,6 +122,9 @@ fn runs(cx: &Context, source: &StackSource, git: &GitSource) -> Markup {
                         div.console.output tabindex="0" { pre { "\n" (output) } }
                     }
                 }
+                @if index == 0 && run.needs_confirmation && git.requested_run == 0 && !source.is_suspended && cx.caller.may_change(&source.stack) {
+                    div.buttons { (Action { seen: Some(run.number), ..Action::new(Kind::ConfirmRun, &source.stack) }.button()) }
+                }
             }
         }
     }

@@ -184,8 +184,3 @@ pub fn diff<'a>(lines: impl Iterator<Item = &'a str>) -> Markup {
     };
     html! { pre.diff { @for line in lines { span class=(tone(line).class()) { (line) "\n" } } } }
 }
-
-/// Renders the checkbox that is `--yes` for the run of a followed stack.
-pub fn confirm_run() -> Markup {
-    html! { label.checkbox { input type="checkbox" name="confirm"; "Accept what a failed run asked to confirm, such as unset variables" } }
-}

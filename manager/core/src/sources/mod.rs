@@ -20,7 +20,7 @@ mod view;
 
 pub use deployments::{deployed, rolled_back};
 pub use output::OutputBuffer;
-pub use settings::{Edit, Generated, confirm_run, edit, follow, sync, unfollow};
+pub use settings::{Edit, Generated, answer, confirm_run, edit, follow, sync, unfollow};
 pub use view::{list, stack_of_webhook, version, view};
 
 use crate::state::{Change, State, records::sources::Source};
@@ -69,6 +69,8 @@ pub enum SourceError {
     Removing(Name),
     #[error("stack {0} has changed since its file was read: open the stack's page, and edit it again")]
     Changed(Name),
+    #[error("run {1} of stack {0} no longer awaits a confirmation: see `shoal stack source {0}`")]
+    StaleQuestion(Name, u64),
     #[error("stack {0} already has a stored file or variables: enter its name, or edit it from its page")]
     Unnamed(Name),
     #[error("a restored cluster deploys nothing until it leaves standby: run `shoal swarm backup resume`")]

@@ -61,13 +61,14 @@ pub fn fetch_failed(source: &Source, reason: String, now: Timestamp) -> Source {
 pub fn start(mut source: Source, commit: &str, subject: &str, token: TokenDigest, now: Timestamp) -> Source {
     let unfinished = source.running().map(|run| (run.number, run.request, run.release));
     let Some(repository) = &mut source.repository else { return source };
-    let (number, request, release) = unfinished.unwrap_or_else(|| {
-        let by_commit =
-            RunRequest { trigger: Trigger::Commit, overwrites_project_files: false, is_confirmed: false };
+    let (number, mut request, release) = unfinished.unwrap_or_else(|| {
         let number = repository.runs.last().map_or(0, |run| run.number) + 1;
-        (number, repository.request.take().unwrap_or(by_commit), None)
+        (number, repository.request.take().unwrap_or(RunRequest::new(Trigger::Commit)), None)
     });
     repository.runs.retain(|run| run.number < number && run.number + RUNS_MAX as u64 > number);
+    if request.confirms_previous {
+        request.is_confirmed = repository.runs.last().is_some_and(|previous| previous.commit == commit);
+    }
     repository.runs.push(Run {
         number,
         request,

@@ -106,6 +106,26 @@ pub fn sync(
     Ok(source)
 }
 
+/// Requests that the last run is repeated, with a confirmation of what it asked.
+pub fn answer(state: &State, user: Option<&User>, stack: &Name, number: u64) -> Result<Source, SourceError> {
+    let mut source = open_followed(state, user, stack)?;
+    check_active(state)?;
+    let stale = || SourceError::StaleQuestion(stack.clone(), number);
+    let repository = source
+        .repository
+        .as_mut()
+        .filter(|it| it.request.is_none() && !source.is_suspended)
+        .ok_or_else(stale)?;
+    let run = repository
+        .runs
+        .last()
+        .filter(|run| run.number == number && run.needs_confirmation)
+        .ok_or_else(stale)?;
+    repository.request = Some(RunRequest { is_confirmed: false, confirms_previous: true, ..run.request });
+    repository.fetch_failure = None;
+    Ok(source)
+}
+
 /// The result of a change of variables.
 pub struct Edit {
     /// The source with the new variables. It has a requested run if it follows a repository, and is not suspended.
@@ -167,11 +187,9 @@ fn check_active(state: &State) -> Result<(), SourceError> {
 /// Merges a request with a pending one. The failure is cleared, so that the client sees the outcome of a new fetch.
 fn request_run(source: &mut Source, trigger: Trigger, overwrites_project_files: bool) {
     let Some(repository) = &mut source.repository else { return };
-    let request = repository.request.get_or_insert(RunRequest {
-        trigger,
-        overwrites_project_files,
-        is_confirmed: false,
-    });
+    let request = repository.request.get_or_insert(RunRequest::new(trigger));
+    // This change was not part of the question.
+    request.confirms_previous = false;
     request.trigger = request.trigger.max(trigger);
     request.overwrites_project_files |= overwrites_project_files;
     repository.fetch_failure = None;

@@ -446,3 +446,30 @@ fn a_removed_stack_keeps_its_variables_unless_they_are_named() {
     cluster.0.change(stack_requests::remove_source(&cluster.0.state, &shop(), true).unwrap());
     assert_eq!(cluster.0.state.source(&shop()), None);
 }
+
+#[test]
+fn an_answer_confirms_only_what_its_run_asked() {
+    let answered = || {
+        let mut cluster = Cluster::running();
+        let code = proto::model::stack::UNCONFIRMED_EXIT_CODE.into();
+        let (state, now) = (&cluster.0.state, cluster.0.now);
+        cluster.put(runs::finish(state, TokenDigest([1; 32]), code, RunOutput::default(), now).unwrap());
+        assert!(matches!(answer(&cluster.0.state, None, &shop(), 2), Err(SourceError::StaleQuestion(..))));
+        cluster.put(answer(&cluster.0.state, None, &shop(), 1).unwrap());
+        cluster
+    };
+    let started = |cluster: &mut Cluster, commit| {
+        cluster.start(commit, 2);
+        let request = cluster.source().running().unwrap().request;
+        (request.trigger, request.is_confirmed)
+    };
+    let mut cluster = answered();
+    assert_eq!(started(&mut cluster, "c1"), (Trigger::Follow, true));
+    assert_eq!(started(&mut cluster, "c2"), (Trigger::Follow, false), "a new leader finds a newer commit");
+    assert_eq!(started(&mut answered(), "c2"), (Trigger::Follow, false));
+
+    let mut cluster = answered();
+    cluster.set(None, "A", "1").unwrap();
+    assert!(matches!(answer(&cluster.0.state, None, &shop(), 1), Err(SourceError::StaleQuestion(..))));
+    assert_eq!(started(&mut cluster, "c1"), (Trigger::Follow, false));
+}

@@ -99,7 +99,7 @@ pub(super) fn source() -> Source {
     let (at, token) = (Timestamp(14), TokenDigest([14; 32]));
     let run = |(number, trigger, state)| Run {
         number,
-        request: RunRequest { trigger, overwrites_project_files: true, is_confirmed: false },
+        request: RunRequest { overwrites_project_files: true, ..RunRequest::new(trigger) },
         commit: "1a2b".into(),
         subject: "Fix".into(),
         started_at: at,

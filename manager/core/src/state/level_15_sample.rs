@@ -25,6 +25,7 @@ fn source() -> Source {
     if let Some(it) = &mut repository {
         (it.webhook, it.user) = ("other".into(), None);
         it.runs.truncate(2);
+        it.runs[0].request.confirms_previous = true;
         (it.runs[0].request.is_confirmed, it.runs[1].needs_confirmation) = (true, true);
     }
     Source {

@@ -74,6 +74,16 @@ pub struct RunRequest {
     /// `--yes`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_confirmed: bool,
+    /// Whether a user confirmed what the previous run asked. That holds only for the same commit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub confirms_previous: bool,
+}
+
+impl RunRequest {
+    /// Returns a request without options.
+    pub fn new(trigger: Trigger) -> Self {
+        Self { trigger, overwrites_project_files: false, is_confirmed: false, confirms_previous: false }
+    }
 }
 
 /// What starts a run. Of several pending ones, the greatest counts.
