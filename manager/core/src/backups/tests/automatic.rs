@@ -5,7 +5,7 @@ use crate::{
     backups::retention::{DAY, HOUR},
     state::records::backups::{BackupChange, Location, OperationKind},
 };
-use proto::wire::Shortage;
+use proto::{model::mount_options::SHARED_LABEL, wire::Shortage};
 
 fn automatic(db: ServiceBuilder) -> Cluster {
     let mut cluster = Cluster::with(db);
@@ -158,7 +158,8 @@ fn a_holder_that_is_down_is_not_replaced() {
 #[test]
 fn the_first_snapshot_waits_for_every_writer() {
     let mut cluster = automatic(db());
-    let second = cluster.harness.create(service("second").volume(DATA));
+    let second =
+        cluster.harness.create(service("shop_web").of_stack("shop").label(SHARED_LABEL, "true").volume(DATA));
     cluster.harness.pass();
     let starting = cluster.harness.live(second).remove(0);
     cluster.harness.report(&starting, TaskState::Starting);
