@@ -132,7 +132,7 @@ need_rust_target() {
     RUSTC_BOOTSTRAP=1 RUSTFLAGS='-Zforce-unstable-if-unmarked -Cembed-bitcode=yes --cap-lints allow' \
       cargo build --release --locked --manifest-path "$library/sysroot/Cargo.toml" --features backtrace,panic-unwind \
       --target "$1" --target-dir "$dir/source/target"
-    install -D -m 644 -t "$dir/lib/rustlib/$1/lib" "$dir/source/target/$1"/release/deps/*.rlib
+    install -D -m 644 -t "$dir/lib/rustlib/$1/lib" "$dir/source/target/$1"/release/build/*/*/out/*.{rlib,rmeta}
     rm -r "$dir/source"
     touch "$dir/complete"
   fi

@@ -12,7 +12,7 @@ jobs:
   check:
     runs-on: ubuntu-24.04
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests create namespaces and cgroups, and mount overlays, whose upper directory cannot be on an overlay.
       options: --privileged --init --cgroupns host --volume /tmp --volume /var/tmp --volume /var/lib/shoal
     steps:
@@ -36,7 +36,7 @@ jobs:
   package:
     needs: check
     runs-on: ubuntu-24.04
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v5
         with:

@@ -214,7 +214,7 @@ fn connector(files: &Certificates) -> Result<TlsConnector, (&Path, CertificateEr
     let mut authorities = RootCertStore::empty();
     authorities.add_parsable_certificates(certificates(&files.ca).map_err(at(&files.ca))?);
     let key = PrivateKeyDer::from_pem_file(&files.key).map_err(at(&files.key))?;
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(proto::tls::provider())
         .with_safe_default_protocol_versions()
         .map_err(at(&files.ca))?
         .with_root_certificates(authorities)

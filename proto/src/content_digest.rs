@@ -107,8 +107,8 @@ impl Hasher {
     /// Returns the digest of the input so far.
     pub fn digest(&self) -> ContentDigest {
         ContentDigest(match self.clone() {
-            Self::Sha256(hasher) => format!("sha256:{:x}", hasher.finalize()).into(),
-            Self::Sha512(hasher) => format!("sha512:{:x}", hasher.finalize()).into(),
+            Self::Sha256(hasher) => format!("sha256:{}", hex::encode(hasher.finalize())).into(),
+            Self::Sha512(hasher) => format!("sha512:{}", hex::encode(hasher.finalize())).into(),
         })
     }
 }

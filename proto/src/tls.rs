@@ -1,11 +1,18 @@
-//! Trust in servers outside the cluster.
+//! The cryptography of all TLS connections, and trust in servers outside the cluster.
 
 use rustls::{
     DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    crypto::ring::default_provider,
+    crypto::CryptoProvider,
     pki_types::{CertificateDer, ServerName, UnixTime},
 };
+use std::sync::Arc;
+
+/// Returns the algorithms of *ring*, the only crypto library that deny.toml admits.
+#[expect(deprecated, reason = "rustls deprecates this provider because it has no post-quantum key exchange")]
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
 
 /// Reads the system's trust store, or `SSL_CERT_FILE` and `SSL_CERT_DIR` if they are set. Blocks.
 ///
@@ -52,6 +59,6 @@ impl ServerCertVerifier for AnyCertificate {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        default_provider().signature_verification_algorithms.supported_schemes()
+        provider().signature_verification_algorithms.supported_schemes()
     }
 }

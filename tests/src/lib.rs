@@ -21,3 +21,6 @@ pub mod sim;
 pub mod soak;
 pub mod transcript;
 pub mod typed;
+
+// A dependency only for its features; see Cargo.toml.
+use deployment as _;

@@ -38,14 +38,16 @@ impl DigestCache {
         if owner != rustix::process::geteuid().as_raw() {
             return None;
         }
-        let file = directory.join(format!("{:x}", Sha256::digest(root.as_os_str().as_bytes())));
+        let file = directory.join(hex::encode(Sha256::digest(root.as_os_str().as_bytes())));
         let bytes = fs::read(&file).unwrap_or_default();
         let records: &[u8] = match bytes.split_last_chunk::<32>() {
             Some((records, checksum)) if <[u8; 32]>::from(Sha256::digest(records)) == *checksum => records,
             _ => &[],
         };
         let digests = records
-            .chunks_exact(Stamp::BYTES + 32)
+            .as_chunks::<{ Stamp::BYTES + 32 }>()
+            .0
+            .iter()
             .filter_map(|record| {
                 Some((*record.first_chunk::<{ Stamp::BYTES }>()?, *record.last_chunk::<32>()?))
             })

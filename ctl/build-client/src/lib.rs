@@ -15,6 +15,7 @@ pub use directory::DirectoryContext;
 pub use error::ContextError;
 pub use session::build;
 
+use digest_io::IoWrapper;
 use futures::future::BoxFuture;
 use proto::wire::{BuildFile, RegistryLogin};
 use sha2::{Digest, Sha256};
@@ -70,9 +71,9 @@ pub trait Provider: Send + Sync {
 }
 
 fn sha256(mut content: impl Read) -> io::Result<[u8; 32]> {
-    let mut hasher = Sha256::new();
+    let mut hasher = IoWrapper(Sha256::new());
     io::copy(&mut content, &mut hasher)?;
-    Ok(hasher.finalize().into())
+    Ok(hasher.0.finalize().into())
 }
 
 /// Returns whether an extended attribute belongs in an image. Security labels and ACLs describe the client's host.

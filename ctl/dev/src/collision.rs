@@ -1,15 +1,15 @@
 //! Whether the machine already uses a network's addresses for something else.
 
 use crate::{LinkError, Subnet, links::Links};
-use futures::TryStreamExt;
-use rtnetlink::{
-    RouteMessageBuilder,
-    packet_route::{
-        address::{AddressAttribute, AddressMessage},
-        route::{RouteAddress, RouteAttribute, RouteMessage},
-    },
+use futures::{Stream, TryStreamExt};
+use rtnetlink::packet_route::{
+    AddressFamily,
+    address::{AddressAttribute, AddressMessage},
+    route::{RouteAddress, RouteAttribute, RouteMessage},
 };
 use std::net::{IpAddr, Ipv4Addr};
+
+const DUMP_ATTEMPTS: usize = 10;
 
 /// An address or route of the machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,23 +21,25 @@ pub(crate) struct Used {
 
 /// Lists the IPv4 addresses and routes of a namespace, leaving out the default route.
 pub(crate) async fn used(links: &Links) -> Result<Vec<Used>, LinkError> {
-    let addresses: Vec<AddressMessage> = links
-        .handle
-        .address()
-        .get()
-        .execute()
-        .try_collect()
-        .await
-        .map_err(|error| links.refused("list", "addresses", error))?;
-    let routes: Vec<RouteMessage> = links
-        .handle
-        .route()
-        .get(RouteMessageBuilder::<Ipv4Addr>::new().build())
-        .execute()
-        .try_collect()
-        .await
-        .map_err(|error| links.refused("list", "routes", error))?;
+    let addresses = complete(|| links.handle.address().dump().execute()).await;
+    let addresses = addresses.map_err(|error| links.refused("list", "addresses", error))?;
+    let routes = complete(|| links.handle.route().dump().match_family(AddressFamily::Inet).execute()).await;
+    let routes = routes.map_err(|error| links.refused("list", "routes", error))?;
     Ok(addresses.iter().filter_map(of_address).chain(routes.iter().filter_map(of_route)).collect())
+}
+
+/// Collects a dump, and repeats it while concurrent changes interrupt it.
+async fn complete<T, S>(dump: impl Fn() -> S) -> Result<Vec<T>, rtnetlink::Error>
+where
+    S: Stream<Item = Result<T, rtnetlink::Error>>,
+{
+    for _ in 1..DUMP_ATTEMPTS {
+        match dump().try_collect().await {
+            Err(rtnetlink::Error::IncompleteDump) => {}
+            result => return result,
+        }
+    }
+    dump().try_collect().await
 }
 
 /// What stands in the way of a network, in words; what is on the link with the index given does not.

@@ -91,7 +91,7 @@ impl Links {
 
     /// Finds a link's index by its name.
     pub async fn find(&self, name: &str) -> Result<Option<u32>, LinkError> {
-        let mut found = std::pin::pin!(self.handle.link().get().match_name(name).execute());
+        let mut found = std::pin::pin!(self.handle.link().dump().match_name(name).execute());
         match found.try_next().await {
             Ok(message) => Ok(message.map(|message| message.header.index)),
             Err(error) if is(&error, Errno::ENODEV) => Ok(None),
@@ -119,13 +119,13 @@ impl Links {
         let port = LinkVeth::new(name, peer.name)
             .controller(bridge)
             .up()
-            .set_info_data(InfoData::Veth(InfoVeth::Peer(peer_end)));
+            .set_info_data(InfoData::Veth(vec![InfoVeth::Peer(peer_end)]));
         self.add(name, port.build()).await
     }
 
     /// Switches a link on or off.
     pub async fn set(&self, name: &str, on: bool) -> Result<(), LinkError> {
-        let link = LinkUnspec::new_with_index(self.expect(name).await?);
+        let link = LinkUnspec::new_with_ifindex(self.expect(name).await?);
         let message = if on { link.up() } else { link.down() }.build();
         let action = if on { "bring up" } else { "bring down" };
         self.handle.link().change(message).execute().await.map_err(|error| self.refused(action, name, error))
@@ -134,7 +134,7 @@ impl Links {
     /// Removes a link, and with it the other end; nothing happens when there is none.
     pub async fn delete(&self, name: &str) -> Result<(), LinkError> {
         let Some(index) = self.find(name).await? else { return Ok(()) };
-        match self.handle.link().del(index).execute().await {
+        match self.handle.link().del_ifindex(index).execute().await {
             // The other end may have taken it along meanwhile.
             Err(error) if !is(&error, Errno::ENODEV) => Err(self.refused("remove", name, error)),
             _ => Ok(()),
@@ -144,24 +144,24 @@ impl Links {
     /// Gives a link an address of the cluster's network.
     pub async fn add_address(&self, link: &str, address: IpAddr) -> Result<(), LinkError> {
         let prefix = if address.is_ipv4() { PREFIX } else { PREFIX_V6 };
-        let mut request = self.handle.address().add(self.expect(link).await?, address, prefix).replace();
+        let mut request = self.handle.address().replace_ip(self.expect(link).await?, address, prefix);
         if address.is_ipv6() {
             // Nobody else has it: using it at once beats a second of looking for duplicates.
-            request.message_mut().attributes.push(AddressAttribute::Flags(AddressFlags::Nodad));
+            request.message_mut().attributes.push(AddressAttribute::Flags(AddressFlags::NoDad));
         }
         request.execute().await.map_err(|error| self.refused("add the address", &address.to_string(), error))
     }
 
     /// Sends what is for nobody in the network to a gateway.
     pub async fn add_default_route(&self, gateway: Ipv4Addr) -> Result<(), LinkError> {
-        let route = RouteMessageBuilder::<Ipv4Addr>::new().gateway(gateway).build();
-        let added = self.handle.route().add(route).replace().execute().await;
+        let route = RouteMessageBuilder::<Ipv4Addr>::new_static().gateway(gateway).build();
+        let added = self.handle.route().replace(route).execute().await;
         added.map_err(|error| self.refused("add the default route via", &gateway.to_string(), error))
     }
 
     /// Whether a link is there and switched on.
     pub async fn is_on(&self, name: &str) -> Result<bool, LinkError> {
-        let mut found = std::pin::pin!(self.handle.link().get().match_name(name).execute());
+        let mut found = std::pin::pin!(self.handle.link().dump().match_name(name).execute());
         match found.try_next().await {
             Ok(message) => Ok(message.is_some_and(|message| is_up(&message))),
             Err(error) if is(&error, Errno::ENODEV) => Ok(false),
@@ -201,5 +201,5 @@ fn is_up(message: &LinkMessage) -> bool {
 
 /// Whether the kernel answered with this error.
 fn is(error: &rtnetlink::Error, errno: Errno) -> bool {
-    matches!(error, rtnetlink::Error::NetlinkError(message) if message.raw_code() == -(errno as i32))
+    matches!(error, rtnetlink::Error::NetlinkError(message) if message.to_io().raw_os_error() == Some(errno as i32))
 }

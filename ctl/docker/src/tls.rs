@@ -61,7 +61,7 @@ pub fn acceptor(files: &TlsFiles) -> Result<TlsAcceptor, TlsError> {
     let unusable = |source| TlsError::Certificate { path: files.cert.clone(), source };
     let mut authorities = RootCertStore::empty();
     authorities.add_parsable_certificates(certificates("CA certificate", &files.ca)?);
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = proto::tls::provider();
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities), provider.clone())
         .build()
         .map_err(|source| TlsError::Authority { path: files.ca.clone(), source })?;

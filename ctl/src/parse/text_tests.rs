@@ -77,8 +77,8 @@ proptest! {
             line([
                 given("target", port.target), given("published", port.published).filter(|_| port.published > 0),
                 given("protocol", protocol), given("host-ip", &port.host_ip),
-                Some("mode=host".into()).filter(|_| port.mode() == wire::published_port::Mode::Host),
-                Some("traffic=local-first".into()).filter(|_| port.traffic() == wire::published_port::Traffic::LocalFirst),
+                (port.mode() == wire::published_port::Mode::Host).then(|| "mode=host".into()),
+                (port.traffic() == wire::published_port::Traffic::LocalFirst).then(|| "traffic=local-first".into()),
             ])
         };
         // The first of a range stands for all.
@@ -98,7 +98,7 @@ proptest! {
                 _ => "volume",
             })),
             given("source", &mount.source), given("target", &mount.target),
-            Some("readonly".into()).filter(|_| mount.read_only),
+            mount.read_only.then(|| "readonly".into()),
             mount.tmpfs_size_bytes.map(|size| format!("tmpfs-size={size}")),
             mount.tmpfs_mode.map(|mode| format!("tmpfs-mode={mode:o}")),
             given("tmpfs-opt", mount.tmpfs_options.join(",")),

@@ -51,7 +51,8 @@ pub fn incident(kind: &str, name: &str) -> Incident {
 }
 
 /// Returns the text of markup, with one space in place of tags.
-pub fn text(markup: maud::Markup) -> String {
-    let parts = markup.0.split('<').filter_map(|part| Some(part.split_once('>')?.1));
+pub fn text(markup: maud::Html) -> String {
+    let html = markup.clone().into_string();
+    let parts = html.split('<').filter_map(|part| Some(part.split_once('>')?.1));
     parts.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
 }

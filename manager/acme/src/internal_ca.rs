@@ -86,7 +86,7 @@ mod tests {
     fn is_trusted(ca: &InternalCa, issued: &Issued, name: &'static str) -> bool {
         let mut roots = RootCertStore::empty();
         add_roots(&mut roots, &ca.cert_pem).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = proto::tls::provider();
         let verifier =
             WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().unwrap();
         let leaf = CertificateDer::from_pem_slice(issued.chain_pem.as_bytes()).unwrap();

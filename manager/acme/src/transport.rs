@@ -136,7 +136,7 @@ pub fn client_builder(ca_pem: Option<&str>) -> Result<ClientBuilder, ChainError>
     if let Some(pem) = ca_pem {
         add_roots(&mut roots, pem)?;
     }
-    let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let tls = ClientConfig::builder_with_provider(proto::tls::provider())
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
         .with_root_certificates(roots)

@@ -180,7 +180,7 @@ impl Loaded {
 
 /// The one crypto provider: ring, which needs no cmake and is in the tree anyway.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    proto::tls::provider()
 }
 
 pub(crate) fn root_store(root_pem: &str) -> Result<RootCertStore, MaterialError> {

@@ -142,7 +142,7 @@ impl AuthLayer {
             {
                 LeaderRoute::Here(request, call) => {
                     // Nobody waits for what nodes do for long, such as joining.
-                    begun = Some(call).filter(|_| rule.who.level().is_some() && rule.body == Kind::Whole);
+                    begun = (rule.who.level().is_some() && rule.body == Kind::Whole).then_some(call);
                     request
                 }
                 LeaderRoute::Answered(response) => return Ok(response),

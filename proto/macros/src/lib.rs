@@ -19,7 +19,7 @@ pub fn rpc_service(arguments: TokenStream, input: TokenStream) -> TokenStream {
 }
 
 fn expand(mut block: ItemImpl) -> syn::Result<TokenStream> {
-    let Some((_, service, _)) = &block.trait_ else {
+    let Some((service, _)) = &block.trait_ else {
         return Err(Error::new_spanned(block.self_ty, "expected `impl SERVICE for TYPE`"));
     };
     let mut inherent = Vec::new();

@@ -318,7 +318,7 @@ impl TestCluster {
             let status = task.status?;
             let runs =
                 status.state() == TaskState::Running && task.desired == i32::from(DesiredState::Running);
-            Some((task.id, i32::try_from(status.pid?).ok()?)).filter(|_| runs)
+            runs.then_some((task.id, i32::try_from(status.pid?).ok()?))
         });
         Ok(running.collect())
     }

@@ -1,6 +1,6 @@
 //! The program under test.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use std::{env, path::PathBuf};
 
 /// The `shoal` to test: the one that `SHOAL_BIN` names, else the one built beside the tests.
@@ -9,14 +9,9 @@ pub fn program() -> Result<PathBuf> {
         return Ok(named.into());
     }
     let own = env::current_exe()?;
-    // target/debug/deps/TEST -> target/debug/shoal
-    let built = own.parent().and_then(|deps| deps.parent()).context("no target folder")?.join("shoal");
-    ensure!(
-        built.exists(),
-        "{} is missing: run `cargo build --workspace` first, with `--release` for benchmarks",
-        built.display()
-    );
-    Ok(built)
+    // Cargo decides how deep below the profile's directory a test binary is.
+    let built = own.ancestors().map(|dir| dir.join("shoal")).find(|path| path.is_file());
+    built.context("shoal is not built: run `cargo build --workspace` first, with `--release` for benchmarks")
 }
 
 /// The `shoal` of the released version, which `SHOAL_BIN_BEFORE` names; `None` if there is none to test with.

@@ -5,7 +5,6 @@ use anyhow::{Context, Result, ensure};
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned,
     client::Resumption,
-    crypto::ring::default_provider,
     pki_types::{CertificateDer, ServerName, pem::PemObject},
 };
 use std::{
@@ -29,7 +28,7 @@ impl TlsClient {
             roots.add(root?)?;
         }
         ensure!(!roots.is_empty(), "no certificate in: {roots_pem}");
-        let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        let mut config = ClientConfig::builder_with_provider(proto::tls::provider())
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_no_client_auth();

@@ -34,7 +34,7 @@ impl Registry {
         let name = &request.question.image;
         let digest = self.digest(name);
         let found = FoundImage { reference: format!("{name}@{digest}"), platforms: Vec::new() };
-        let newest = Some(found).filter(|_| request.known.as_deref() != Some(digest));
+        let newest = (request.known.as_deref() != Some(digest)).then_some(found);
         Ok(Look { newest, present: None })
     }
 }

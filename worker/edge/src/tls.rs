@@ -7,7 +7,7 @@ use ring::digest::{SHA256, digest};
 use rustls::{
     ServerConfig,
     client::verify_server_name,
-    crypto::ring::{Ticketer, default_provider, sign::any_supported_type},
+    crypto::ring::{Ticketer, sign::any_supported_type},
     pki_types::{
         CertificateDer, PrivateKeyDer, ServerName,
         pem::{self, PemObject},
@@ -58,7 +58,7 @@ impl Acceptors {
 }
 
 fn acceptor(resolver: Resolver) -> Result<TlsAcceptor, rustls::Error> {
-    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let mut config = ServerConfig::builder_with_provider(proto::tls::provider())
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(resolver));
@@ -90,7 +90,7 @@ pub(crate) fn load(source: &KeyedChain) -> Result<Arc<CertifiedKey>, Certificate
     let chain = chain.map_err(|_| CertificateError::Pem("chain"))?;
     let key =
         PrivateKeyDer::from_pem_slice(source.key_pem.as_bytes()).map_err(|_| CertificateError::Pem("key"))?;
-    Ok(Arc::new(CertifiedKey::from_der(chain, key, &default_provider())?))
+    Ok(Arc::new(CertifiedKey::from_der(chain, key, &proto::tls::provider())?))
 }
 
 /// Creates the self-signed certificate that responds to a TLS-ALPN-01 challenge.

@@ -4,7 +4,7 @@
 //! assigned to the task.
 
 use proto::tls::AnyCertificate;
-use rustls::{ClientConfig, crypto::ring::default_provider, pki_types::ServerName};
+use rustls::{ClientConfig, pki_types::ServerName};
 use std::{
     io,
     net::Ipv4Addr,
@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 static CONNECTOR: LazyLock<TlsConnector> = LazyLock::new(|| {
-    let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let mut config = ClientConfig::builder_with_provider(proto::tls::provider())
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
         .dangerous()

@@ -34,7 +34,7 @@ fn archive() -> Vec<u8> {
 }
 
 fn mend(mut archive: Vec<u8>) -> Vec<u8> {
-    for block in archive.chunks_exact_mut(BLOCK).filter(|block| block[257..262] == *b"ustar") {
+    for block in archive.as_chunks_mut::<BLOCK>().0.iter_mut().filter(|block| block[257..262] == *b"ustar") {
         let mut header = Header::new_old();
         header.as_mut_bytes().copy_from_slice(block);
         header.set_cksum();

@@ -87,7 +87,7 @@ impl Syslog {
     }
 
     fn local(&self, time: Timestamp) -> String {
-        time.to_zoned(self.zone.clone()).strftime("%b %e %H:%M:%S").to_string()
+        time.to_zoned_datetime(self.zone.clone()).strftime("%b %e %H:%M:%S").to_string()
     }
 
     /// Docker gives the tag both as the program's name and as the kind of message.

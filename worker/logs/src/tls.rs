@@ -7,7 +7,6 @@ use proto::{
 use rustls::{
     ClientConfig, RootCertStore,
     client::WantsClientCert,
-    crypto::ring,
     pki_types::{CertificateDer, InvalidDnsNameError, PrivateKeyDer, ServerName, pem, pem::PemObject},
 };
 use std::sync::Arc;
@@ -52,7 +51,7 @@ pub async fn connector(files: TlsFiles) -> Result<TlsConnector, TlsError> {
 }
 
 fn config(files: &TlsFiles) -> Result<ClientConfig, TlsError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = proto::tls::provider();
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let builder = match files.skip_verify {
         true => builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyCertificate)),

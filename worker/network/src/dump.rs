@@ -3,7 +3,7 @@
 use std::io;
 
 use futures::StreamExt;
-use netlink_packet_core::{NLM_F_DUMP, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
+use rtnetlink::packet_core::{NLM_F_DUMP, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use rtnetlink::packet_route::RouteNetlinkMessage;
 
 use crate::link_error::{LinkError, kernel_error};
@@ -39,15 +39,16 @@ impl Links {
     async fn dump_once(&self, request: RouteNetlinkMessage) -> io::Result<(Vec<RouteNetlinkMessage>, bool)> {
         let mut request = NetlinkMessage::from(request);
         request.header.flags = NLM_F_REQUEST | NLM_F_DUMP;
-        let mut answers = self.handle.clone().request(request).map_err(kernel_error)?;
+        let mut answers = self.handle.request(request).map_err(kernel_error)?;
         let (mut told, mut is_whole) = (Vec::new(), true);
         while let Some(answer) = answers.next().await {
+            let answer = answer.map_err(kernel_error)?;
             is_whole &= answer.header.flags & INTERRUPTED == 0;
             match answer.payload {
                 NetlinkPayload::InnerMessage(message) => told.push(message),
                 NetlinkPayload::Error(error) => return Err(error.to_io()),
-                NetlinkPayload::Done(done) if done.code < 0 => {
-                    return Err(io::Error::from_raw_os_error(-done.code));
+                NetlinkPayload::Done(done) if let Some(code @ ..0) = done.code => {
+                    return Err(io::Error::from_raw_os_error(-code));
                 }
                 _ => {}
             }

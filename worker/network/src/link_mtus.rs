@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use futures::StreamExt;
-use netlink_packet_core::{NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
+use rtnetlink::packet_core::{NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use rtnetlink::packet_route::RouteNetlinkMessage;
 use rtnetlink::packet_route::route::{RouteAttribute, RouteMessage};
 
@@ -61,7 +61,7 @@ impl LinkMtus {
         route.attributes.push(RouteAttribute::Destination(destination.into()));
         let mut request = NetlinkMessage::from(RouteNetlinkMessage::GetRoute(route));
         request.header.flags = NLM_F_REQUEST;
-        let response = self.host.handle.clone().request(request).ok()?.next().await?;
+        let response = self.host.handle.request(request).ok()?.next().await?.ok()?;
         let NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewRoute(route)) = response.payload else {
             return None;
         };

@@ -98,7 +98,7 @@ impl Links {
         let open = move || {
             let _runtime = runtime.enter();
             let (mut connection, handle, _) = rtnetlink::new_connection_with_socket::<CountingSocket>()?;
-            connection.socket_mut().socket_mut().set_netlink_get_strict_chk(true)?;
+            connection.socket_mut().socket_ref().set_netlink_strict_chk(true)?;
             // The end of a list tells whether it is whole.
             connection.set_forward_done(true);
             io::Result::Ok((connection, handle))
@@ -133,7 +133,7 @@ impl Links {
 
     /// Finds a link by its name.
     pub(crate) async fn find(&self, name: &str) -> Result<Option<Link>, LinkError> {
-        let mut found = std::pin::pin!(self.handle.link().get().match_name(name).execute());
+        let mut found = std::pin::pin!(self.handle.link().dump().match_name(name).execute());
         match found.try_next().await {
             Ok(message) => Ok(message.map(link_of)),
             Err(error) => match kernel_error(error) {
@@ -159,7 +159,7 @@ impl Links {
         let link = LinkVeth::new(pair.name, pair.peer)
             .mtu(pair.mtu)
             .link_group(pair.group)
-            .set_info_data(InfoData::Veth(InfoVeth::Peer(peer)))
+            .set_info_data(InfoData::Veth(vec![InfoVeth::Peer(peer)]))
             .build();
         self.add(pair.name, link, "veth", "CONFIG_VETH").await?;
         self.expect(pair.name).await
@@ -181,12 +181,12 @@ impl Links {
 
     /// Gives a link, which has to be down, another name.
     pub(crate) async fn rename(&self, link: &Link, name: &str) -> Result<(), LinkError> {
-        self.change(link, LinkUnspec::new_with_index(link.index).name(name).build()).await
+        self.change(link, LinkUnspec::new_with_ifindex(link.index).name(name).build()).await
     }
 
     /// Switches a link on.
     pub(crate) async fn set_up(&self, link: &Link) -> Result<(), LinkError> {
-        self.change(link, LinkUnspec::new_with_index(link.index).up().build()).await
+        self.change(link, LinkUnspec::new_with_ifindex(link.index).up().build()).await
     }
 
     /// Puts a link into a group; asks for nothing if it was there when it was read, since asking is told to all who listen.
@@ -194,7 +194,7 @@ impl Links {
         if link.group == group {
             return Ok(());
         }
-        self.change(link, LinkUnspec::new_with_index(link.index).link_group(group).build()).await
+        self.change(link, LinkUnspec::new_with_ifindex(link.index).link_group(group).build()).await
     }
 
     /// Makes a link a port of a bridge. With `br_netfilter`, a container reaches its own published port only in hairpin mode.
@@ -204,29 +204,29 @@ impl Links {
         bridge: &Link,
         is_isolated: bool,
     ) -> Result<(), LinkError> {
-        self.change(link, LinkUnspec::new_with_index(link.index).controller(bridge.index).build()).await?;
+        self.change(link, LinkUnspec::new_with_ifindex(link.index).controller(bridge.index).build()).await?;
         self.change(link, LinkBridgePort::new(link.index).hairpin(true).isolated(is_isolated).build()).await
     }
 
     /// Gives a link an alias.
     pub(crate) async fn set_alias(&self, link: &Link, alias: &str) -> Result<(), LinkError> {
-        self.change(link, LinkUnspec::new_with_index(link.index).alias(alias).build()).await
+        self.change(link, LinkUnspec::new_with_ifindex(link.index).alias(alias).build()).await
     }
 
     /// Changes the largest packet a link takes, in bytes.
     pub(crate) async fn set_mtu(&self, link: &Link, mtu: u32) -> Result<(), LinkError> {
-        self.change(link, LinkUnspec::new_with_index(link.index).mtu(mtu).build()).await
+        self.change(link, LinkUnspec::new_with_ifindex(link.index).mtu(mtu).build()).await
     }
 
     /// Gives a link another hardware address.
     pub(crate) async fn set_mac(&self, link: &Link, mac: Mac) -> Result<(), LinkError> {
-        self.change(link, LinkUnspec::new_with_index(link.index).address(mac.0.to_vec()).build()).await
+        self.change(link, LinkUnspec::new_with_ifindex(link.index).address(mac.0.to_vec()).build()).await
     }
 
     /// Removes a link, and with it the other end of a pair; nothing happens when there is none.
     pub(crate) async fn delete(&self, name: &str) -> Result<(), LinkError> {
         let Some(link) = self.find(name).await? else { return Ok(()) };
-        match self.handle.link().del(link.index).execute().await.map_err(kernel_error) {
+        match self.handle.link().del_ifindex(link.index).execute().await.map_err(kernel_error) {
             // The other end may have taken it along meanwhile.
             Err(source) if !is(&source, Errno::ENODEV) => {
                 Err(LinkError::Delete { link: link.name, namespace: self.namespace.clone(), source })
@@ -264,7 +264,7 @@ pub(crate) fn is(error: &io::Error, errno: Errno) -> bool {
 
 fn link_of(message: LinkMessage) -> Link {
     let flags = message.header.flags;
-    let (up, is_bent) = (flags.contains(LinkFlags::Up), flags.contains(LinkFlags::Noarp));
+    let (up, is_bent) = (flags.contains(LinkFlags::Up), flags.contains(LinkFlags::NoArp));
     let mut link = Link { index: message.header.index, up, is_bent, ..Link::default() };
     for attribute in message.attributes {
         match attribute {
@@ -302,7 +302,7 @@ mod tests {
         let links = Links::of(&namespace).await.unwrap();
         // A list this long is told in several parts.
         for number in 0..40 {
-            let link = LinkBridge::new(&format!("bridge{number}")).build();
+            let link = LinkBridge::new(format!("bridge{number}")).build();
             links.handle.link().add(link).execute().await.unwrap();
         }
         let list = |_| {

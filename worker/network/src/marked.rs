@@ -1,8 +1,11 @@
 //! Routes of one namespace that only marked packets take.
 
+use std::net::IpAddr;
+
 use nix::errno::Errno;
+use rtnetlink::RuleMessageBuilder;
 use rtnetlink::packet_route::AddressFamily;
-use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute};
+use rtnetlink::packet_route::rule::RuleAction;
 
 use crate::link_error::{LinkError, kernel_error};
 use crate::links::{Links, is};
@@ -21,7 +24,7 @@ impl Links {
     pub(crate) async fn put_marked_route(&self, route: Route, table: MarkedTable) -> Result<(), LinkError> {
         let mut message = route.message();
         message.header.table = table.id;
-        let request = self.handle.route().add(message).replace();
+        let request = self.handle.route().replace(message);
         request.execute().await.map_err(|error| route.failed("add", self, error))
     }
 
@@ -38,11 +41,11 @@ impl Links {
 
     /// Has marked packets of an address family routed by a table of their own; nothing happens when they are already.
     pub(crate) async fn put_mark_rule(&self, ipv6: bool, table: MarkedTable) -> Result<(), LinkError> {
-        let mut request = self.handle.rule().add().table_id(table.id.into()).fw_mark(table.mark);
-        request = request.action(RuleAction::ToTable).priority(table.id.into());
-        request.message_mut().header.family = if ipv6 { AddressFamily::Inet6 } else { AddressFamily::Inet };
-        request.message_mut().attributes.push(RuleAttribute::FwMask(table.mark));
-        match request.execute().await.map_err(kernel_error) {
+        let rule = RuleMessageBuilder::<IpAddr>::new().fw_mark(table.mark).fw_mask(table.mark);
+        let mut rule =
+            rule.action(RuleAction::ToTable).table_id(table.id.into()).priority(table.id.into()).build();
+        rule.header.family = if ipv6 { AddressFamily::Inet6 } else { AddressFamily::Inet };
+        match self.handle.rule().add(rule).execute().await.map_err(kernel_error) {
             Err(source) if !is(&source, Errno::EEXIST) => {
                 let (namespace, mark) = (self.namespace().to_owned(), table.mark);
                 Err(LinkError::Rule { mark, table: table.id, namespace, source })

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use nix::errno::Errno;
+use rtnetlink::NeighbourMessageBuilder;
 use rtnetlink::packet_route::neighbour::{
     NeighbourAddress, NeighbourAttribute, NeighbourFlags, NeighbourMessage, NeighbourState,
 };
@@ -22,11 +23,17 @@ pub(crate) struct Neighbour {
     pub(crate) mac: Mac,
 }
 
+impl Neighbour {
+    fn message(self, link: &Link) -> NeighbourMessageBuilder {
+        let message = NeighbourMessageBuilder::new().ifindex(link.index).state(NeighbourState::Permanent);
+        message.destination(self.address).link_layer_address(&self.mac.0)
+    }
+}
+
 impl Links {
     /// Names a neighbour's hardware address, in the place of the one it had.
     pub(crate) async fn put_neighbour(&self, link: &Link, neighbour: Neighbour) -> Result<(), LinkError> {
-        let request = self.handle.neighbours().add(link.index, neighbour.address);
-        let request = request.link_layer_address(&neighbour.mac.0).state(NeighbourState::Permanent).replace();
+        let request = self.handle.neighbour().replace(neighbour.message(link).build());
         request.execute().await.map_err(|error| self.not_changed("set", neighbour.address, link, error))
     }
 
@@ -41,9 +48,8 @@ impl Links {
 
     /// Lets a tunnel send what is for a hardware address to a host, in the place of the one before.
     pub(crate) async fn put_forwarding(&self, link: &Link, entry: Neighbour) -> Result<(), LinkError> {
-        let request = self.handle.neighbours().add_bridge(link.index, &entry.mac.0);
-        let request = request.flags(NeighbourFlags::Own).state(NeighbourState::Permanent);
-        let request = request.destination(entry.address).replace();
+        let message = entry.message(link).family(AddressFamily::Bridge).flags(NeighbourFlags::Own);
+        let request = self.handle.neighbour().replace(message.build());
         request.execute().await.map_err(|error| self.not_changed("set", entry.mac, link, error))
     }
 
@@ -88,7 +94,7 @@ impl Links {
         link: &Link,
         neighbour: impl Display,
     ) -> Result<(), LinkError> {
-        match self.handle.neighbours().del(message).execute().await {
+        match self.handle.neighbour().del(message).execute().await {
             Err(rtnetlink::Error::NetlinkError(message)) if is(&message.to_io(), Errno::ENOENT) => Ok(()),
             Err(error) => Err(self.not_changed("remove", neighbour, link, error)),
             Ok(()) => Ok(()),

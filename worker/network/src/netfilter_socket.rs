@@ -2,8 +2,8 @@
 
 use std::{io, thread};
 
-use netlink_sys::protocols::NETLINK_NETFILTER;
 use netlink_sys::{Socket, SocketAddr};
+use nix::libc::NETLINK_NETFILTER;
 
 use crate::traffic;
 
@@ -13,7 +13,7 @@ pub(crate) struct NetfilterSocket(Option<Socket>);
 
 impl NetfilterSocket {
     pub(crate) fn open() -> io::Result<Self> {
-        let mut socket = Socket::new(NETLINK_NETFILTER)?;
+        let socket = Socket::new(NETLINK_NETFILTER)?;
         socket.bind_auto()?;
         socket.connect(&SocketAddr::new(0, 0))?;
         Ok(Self(Some(socket)))

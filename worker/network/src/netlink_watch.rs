@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use netlink_sys::protocols::{NETLINK_NETFILTER, NETLINK_ROUTE};
 use netlink_sys::{AsyncSocket, AsyncSocketExt, SocketAddr, TokioSocket};
 use nix::errno::Errno;
+use nix::libc::{NETLINK_NETFILTER, NETLINK_ROUTE};
 use proto::model::NetworkId;
 use rtnetlink::MulticastGroup;
 use tokio::sync::Notify;
@@ -153,20 +153,19 @@ async fn sockets(namespace: &Namespace) -> io::Result<[(TokioSocket, Tells); SOC
     opened.await.map_err(io::Error::other)?
 }
 
-fn open(protocol: isize, groups: &[u32]) -> io::Result<TokioSocket> {
-    let mut socket = TokioSocket::new(protocol)?;
-    socket.socket_mut().bind(&SocketAddr::new(0, 0))?;
+fn open(protocol: i32, groups: &[u32]) -> io::Result<TokioSocket> {
+    let socket = TokioSocket::new(protocol)?;
+    socket.socket_ref().bind(&SocketAddr::new(0, 0))?;
     groups.iter().try_for_each(|group| socket.socket_ref().add_membership(*group))?;
     Ok(socket)
 }
 
 async fn listen(socket: TokioSocket, tells: Tells, place: ChangeScope, alarms: NetlinkChanges) {
-    let mut buffer = Vec::with_capacity(BUFFER);
+    let mut buffer = vec![0; BUFFER];
     loop {
-        buffer.clear();
         match socket.recv(&mut buffer).await {
-            Ok(()) if tells(&buffer) => alarms.raise(place),
-            Ok(()) => {}
+            Ok(length) if tells(&buffer[..length]) => alarms.raise(place),
+            Ok(_) => {}
             // More was told than there is room for.
             Err(error) if is(&error, Errno::ENOBUFS) => alarms.raise(place),
             Err(error) => {

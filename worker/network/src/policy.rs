@@ -59,9 +59,7 @@ impl Links {
     pub(crate) async fn put_policy(&self, ipv6: bool, marked: Option<MarkedTable>) -> Result<(), LinkError> {
         let Policy { missing, foreign } = self.policy(ipv6, marked).await?;
         for rule in missing {
-            let mut request = self.handle.rule().add();
-            *request.message_mut() = rule.message(ipv6);
-            match request.execute().await.map_err(kernel_error) {
+            match self.handle.rule().add(rule.message(ipv6)).execute().await.map_err(kernel_error) {
                 Err(source) if !is(&source, Errno::EEXIST) => {
                     return Err(self.policy_stays("add", rule.priority, source));
                 }

@@ -65,8 +65,8 @@ impl Route {
 
     pub(crate) fn message(&self) -> RouteMessage {
         let mut message = match self.destination {
-            IpAddr::V4(_) => RouteMessageBuilder::<Ipv4Addr>::new().build(),
-            IpAddr::V6(_) => RouteMessageBuilder::<Ipv6Addr>::new().build(),
+            IpAddr::V4(_) => RouteMessageBuilder::<Ipv4Addr>::new_static().build(),
+            IpAddr::V6(_) => RouteMessageBuilder::<Ipv6Addr>::new_static().build(),
         };
         message.header.destination_prefix_length = self.prefix;
         message.attributes.push(RouteAttribute::Destination(self.destination.into()));
@@ -76,7 +76,7 @@ impl Route {
                 message.attributes.push(RouteAttribute::Oif(link));
             }
             NextHop::Gateway(gateway, link) => {
-                message.header.flags |= RouteFlags::Onlink;
+                message.header.flags |= RouteFlags::OnLink;
                 message.attributes.push(RouteAttribute::Gateway(gateway.into()));
                 message.attributes.push(RouteAttribute::Oif(link));
             }
@@ -112,7 +112,7 @@ impl Links {
         address: IpAddr,
         prefix: u8,
     ) -> Result<(), LinkError> {
-        self.put_address_with(link, address, prefix, AddressFlags::Nodad | AddressFlags::Noprefixroute).await
+        self.put_address_with(link, address, prefix, AddressFlags::NoDad | AddressFlags::NoPrefixRoute).await
     }
 
     /// Like [`Links::put_address`], with the kernel's route to the subnet.
@@ -122,7 +122,7 @@ impl Links {
         address: IpAddr,
         prefix: u8,
     ) -> Result<(), LinkError> {
-        self.put_address_with(link, address, prefix, AddressFlags::Nodad).await
+        self.put_address_with(link, address, prefix, AddressFlags::NoDad).await
     }
 
     /// Puts an address on a link where others may have it: that is asked for while it is in use already, as far as the
@@ -135,7 +135,7 @@ impl Links {
     ) -> Result<(), LinkError> {
         // The kernel knows it of IPv6 only.
         let detection = if address.is_ipv6() { AddressFlags::Optimistic } else { AddressFlags::empty() };
-        self.put_address_with(link, address, prefix, detection | AddressFlags::Noprefixroute).await
+        self.put_address_with(link, address, prefix, detection | AddressFlags::NoPrefixRoute).await
     }
 
     async fn put_address_with(
@@ -145,7 +145,7 @@ impl Links {
         prefix: u8,
         flags: AddressFlags,
     ) -> Result<(), LinkError> {
-        let mut request = self.handle.address().add(link.index, address, prefix).replace();
+        let mut request = self.handle.address().replace_ip(link.index, address, prefix);
         request.message_mut().attributes.push(AddressAttribute::Flags(flags));
         request.execute().await.map_err(|error| LinkError::Address {
             address,
@@ -179,7 +179,7 @@ impl Links {
 
     /// Makes a route, or puts it in the place of one with the same destination.
     pub(crate) async fn put_route(&self, route: Route) -> Result<(), LinkError> {
-        let request = self.handle.route().add(route.message()).replace();
+        let request = self.handle.route().replace(route.message());
         request.execute().await.map_err(|error| route.failed("add", self, error))
     }
 
@@ -187,7 +187,7 @@ impl Links {
     pub(crate) async fn limit_route(&self, route: Route, mtu: u32) -> Result<(), LinkError> {
         let mut message = route.message();
         message.attributes.push(RouteAttribute::Metrics(vec![RouteMetric::Mtu(mtu)]));
-        let request = self.handle.route().add(message).replace();
+        let request = self.handle.route().replace(message);
         request.execute().await.map_err(|error| route.failed("add", self, error))
     }
 

@@ -4,8 +4,8 @@ use std::io;
 use std::path::PathBuf;
 
 use netlink_packet_core::{NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR};
-use netlink_sys::protocols::NETLINK_SOCK_DIAG;
 use netlink_sys::{Socket, SocketAddr};
+use nix::libc::NETLINK_SOCK_DIAG;
 use thiserror::Error;
 use worker_core::connections::Connection;
 

@@ -4,7 +4,6 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
-use bytes::BufMut;
 use netlink_sys::{AsyncSocket, Socket, SocketAddr, TokioSocket};
 
 static MESSAGES: AtomicU64 = AtomicU64::new(0);
@@ -46,12 +45,8 @@ impl AsyncSocket for CountingSocket {
         self.0.socket_ref()
     }
 
-    fn socket_mut(&mut self) -> &mut Socket {
-        self.0.socket_mut()
-    }
-
-    fn new(protocol: isize) -> io::Result<Self> {
-        TokioSocket::new(protocol).map(Self)
+    fn from_socket(socket: Socket) -> io::Result<Self> {
+        TokioSocket::from_socket(socket).map(Self)
     }
 
     fn poll_send(&self, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
@@ -62,11 +57,11 @@ impl AsyncSocket for CountingSocket {
         self.0.poll_send_to(cx, buf, addr).map_ok(noted)
     }
 
-    fn poll_recv<B: BufMut>(&self, cx: &mut Context<'_>, buf: &mut B) -> Poll<io::Result<()>> {
+    fn poll_recv(&self, cx: &mut Context<'_>, buf: &mut [u8]) -> Poll<io::Result<usize>> {
         self.0.poll_recv(cx, buf)
     }
 
-    fn poll_recv_from<B: BufMut>(&self, cx: &mut Context<'_>, buf: &mut B) -> Poll<io::Result<SocketAddr>> {
+    fn poll_recv_from(&self, cx: &mut Context<'_>, buf: &mut [u8]) -> Poll<io::Result<(usize, SocketAddr)>> {
         self.0.poll_recv_from(cx, buf)
     }
 

@@ -62,7 +62,7 @@ fn attribute(path: &Path, name: &str) -> io::Result<Option<Vec<u8>>> {
 
 /// An ACL is a 4-byte version and entries of 8 bytes: tag, permissions and ID, little-endian.
 fn unmap_acl(mut acl: Vec<u8>, map: &UserMap) -> Vec<u8> {
-    for entry in acl.get_mut(4..).unwrap_or_default().chunks_exact_mut(8) {
+    for entry in acl.get_mut(4..).unwrap_or_default().as_chunks_mut::<8>().0 {
         let ids = match u16::from_le_bytes([entry[0], entry[1]]) {
             ACL_USER => &map.users,
             ACL_GROUP => &map.groups,

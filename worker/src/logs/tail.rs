@@ -50,7 +50,7 @@ pub(super) async fn read(
     let mut run = None;
     if let Some(observed) = board.observe(task) {
         options.follow &= is_active(&observed.task);
-        run = Some(observed.run).filter(|_| options.follow);
+        run = options.follow.then_some(observed.run);
     }
     if let Some(run) = &mut run {
         // Until then the reader would take the end of the previous run for that of this one.

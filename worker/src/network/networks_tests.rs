@@ -39,7 +39,7 @@ impl Kernel for FakeKernel {
         let (network, vni) = (table.info.id, table.info.vni);
         self.tries.fetch_add(1, Ordering::Relaxed);
         let fails = |left: u32| left.checked_sub(1);
-        let has_fault = self.faults.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fails).is_ok();
+        let has_fault = self.faults.try_update(Ordering::Relaxed, Ordering::Relaxed, fails).is_ok();
         let mut held = self.held.lock().unwrap();
         if has_fault
             || self.broken == Some(network)

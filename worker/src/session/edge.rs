@@ -71,7 +71,7 @@ impl EdgeSession {
         self.proxies.measure(&demand.routed_service_ids);
         self.period = Duration::from_millis(demand.period_ms).max(PERIOD_MIN);
         let next = self.report_at.unwrap_or_else(|| Instant::now() + self.period);
-        self.report_at = Some(next).filter(|_| !demand.routed_service_ids.is_empty());
+        self.report_at = (!demand.routed_service_ids.is_empty()).then_some(next);
     }
 
     /// Waits until a message is due and the queue has room, and sends it. Cancel safe.
@@ -86,7 +86,7 @@ impl EdgeSession {
                 Some(kind) => return permit.send(message(kind)),
                 None => drop(permit),
             }
-            let wake_again_at = Some(self.wake_again_at).filter(|_| !self.woken.is_empty());
+            let wake_again_at = (!self.woken.is_empty()).then_some(self.wake_again_at);
             let due = self.report_at.into_iter().chain(wake_again_at).min();
             tokio::select! {
                 // The sender is in `self.proxies`.

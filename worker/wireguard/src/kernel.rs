@@ -11,7 +11,8 @@ use netlink_packet_wireguard::{
     WireguardAddressFamily, WireguardAllowedIp, WireguardAllowedIpAttr, WireguardAttribute, WireguardCmd,
     WireguardMessage, WireguardPeer, WireguardPeerAttribute, WireguardPeerFlags, WireguardTimeSpec,
 };
-use netlink_sys::{Socket, protocols::NETLINK_GENERIC};
+use netlink_sys::Socket;
+use nix::libc::NETLINK_GENERIC;
 use proto::model::TunnelKey;
 use std::{
     io,

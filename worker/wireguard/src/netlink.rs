@@ -9,7 +9,7 @@ use std::io;
 use zeroize::Zeroizing;
 
 /// Opens a socket to the kernel in the calling thread's network namespace.
-pub(crate) fn open(protocol: isize) -> io::Result<Socket> {
+pub(crate) fn open(protocol: i32) -> io::Result<Socket> {
     let socket = Socket::new(protocol)?;
     socket.connect(&SocketAddr::new(0, 0))?;
     // Otherwise an error echoes the request, which may have a private key.

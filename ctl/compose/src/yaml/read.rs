@@ -69,8 +69,8 @@ impl<'a> Reader<'a> {
         let mut documents = Vec::new();
         while let Some((event, span)) = self.next()? {
             match event {
-                Event::DocumentStart(..) => self.anchors.clear(),
-                Event::StreamStart | Event::StreamEnd | Event::DocumentEnd => {}
+                Event::DocumentStart { .. } => self.anchors.clear(),
+                Event::StreamStart { .. } | Event::StreamEnd { .. } | Event::DocumentEnd { .. } => {}
                 event => documents.push(self.node(event, &span)?),
             }
         }
@@ -95,19 +95,19 @@ impl<'a> Reader<'a> {
     fn node_inside(&mut self, event: Event<'a>, span: &Span) -> Read<Node> {
         let place = self.place(&span.start);
         let (value, anchor, tag) = match event {
-            Event::Alias(id) => {
+            Event::Alias { anchor_id: id, .. } => {
                 let Some(node) = self.anchors.get(&id) else {
                     return Err(Stop::At(place, "recursive alias: it is used inside its own anchor".into()));
                 };
                 self.has_room(node.weight(), &place)?;
                 return Ok(node.clone());
             }
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 self.has_room(1 + weight_of_text(&text), &place)?;
                 (self.scalar(&text, style, tag.as_deref()), anchor, tag)
             }
-            Event::SequenceStart(_, anchor, tag) => (Value::List(self.list()?), anchor, tag),
-            Event::MappingStart(_, anchor, tag) => (Value::Map(self.map()?), anchor, tag),
+            Event::SequenceStart { anchor_id: anchor, tag, .. } => (Value::List(self.list()?), anchor, tag),
+            Event::MappingStart { anchor_id: anchor, tag, .. } => (Value::Map(self.map()?), anchor, tag),
             _ => return Err(Stop::At(place, "not valid YAML: a value is missing".into())),
         };
         let tag = tag.as_deref().and_then(merge_tag);
@@ -123,7 +123,7 @@ impl<'a> Reader<'a> {
         match tag.and_then(Tag::core_suffix) {
             Some("str") => Value::Text(text.to_owned()),
             Some(_) => scalar::resolve(text),
-            None if style == ScalarStyle::Plain => scalar::resolve(text),
+            None if matches!(style, ScalarStyle::Plain { .. }) => scalar::resolve(text),
             None => Value::Text(text.to_owned()),
         }
     }
@@ -132,7 +132,7 @@ impl<'a> Reader<'a> {
         let mut list = Vec::new();
         loop {
             match self.next()? {
-                Some((Event::SequenceEnd, _)) | None => return Ok(list),
+                Some((Event::SequenceEnd { .. }, _)) | None => return Ok(list),
                 Some((event, span)) => list.push(self.node(event, &span)?),
             }
         }
@@ -143,13 +143,14 @@ impl<'a> Reader<'a> {
         let mut merged: Option<Node> = None;
         loop {
             let (event, span) = match self.next()? {
-                Some((Event::MappingEnd, _)) | None => break,
+                Some((Event::MappingEnd { .. }, _)) | None => break,
                 Some(event) => event,
             };
-            let is_merge = matches!(&event, Event::Scalar(text, ScalarStyle::Plain, _, _) if text == "<<");
+            let is_merge = matches!(&event, Event::Scalar { value: text, style: ScalarStyle::Plain { .. }, .. } if text == "<<");
             let place = self.place(&span.start);
             // A key is what is written: 8080 stays 8080.
-            let written = if let Event::Scalar(text, ..) = &event { Some(text.to_string()) } else { None };
+            let written =
+                if let Event::Scalar { value: text, .. } = &event { Some(text.to_string()) } else { None };
             let key = self.node(event, &span)?;
             let Some((event, span)) = self.next()? else { break };
             let node = self.node(event, &span)?;

@@ -108,7 +108,7 @@ fn acceptor(files: &RegistryTls) -> Result<TlsAcceptor, ListenError> {
         path: files.key.clone(),
         source,
     })?;
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(proto::tls::provider())
         .with_safe_default_protocol_versions()
         .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
         .map_err(|source| ListenError::Certificate { path: files.cert.clone(), source })?;

@@ -90,7 +90,7 @@ impl SourcesService {
         if request.text.is_none() {
             response.warnings.extend(why_only_stored(&state, &stack, &source));
         }
-        let details = Some(response.changes.clone()).filter(|_| response.differs);
+        let details = response.differs.then(|| response.changes.clone());
         Ok(EditStackResponse {
             stack: stack.to_string(),
             differs: response.differs || !changes.is_empty(),

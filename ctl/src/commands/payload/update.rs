@@ -32,7 +32,7 @@ pub async fn run(session: &Session, kind: PayloadKind, args: UpdateArgs) -> Resu
             content: new.content.clone(),
             roll: new.roll.into(),
             signal: new.signal.clone(),
-            spec: Some(spec).filter(|_| changes_labels),
+            spec: changes_labels.then_some(spec),
             only_if_changed: false,
         };
         Ok(control.update_payload(request).await.map_err(CliError::cluster)?.into_inner())

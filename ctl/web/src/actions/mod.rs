@@ -7,7 +7,7 @@ mod policy_commands;
 
 use crate::{api::Api, http::response::Response, page::Page, params::Params, ui};
 pub use catalog::Kind;
-use maud::{Markup, html};
+use maud::{Html, html};
 use policy_commands::PolicyCommands;
 use proto::model::BackupPolicy;
 use tonic::Status;
@@ -116,7 +116,7 @@ impl Action {
     }
 
     /// Renders the button that opens the dialog. Its ID keeps an update from turning it into another action's button.
-    pub fn button(&self) -> Markup {
+    pub fn button(&self) -> Html {
         let entry = self.kind.entry();
         html! {
             button.button.primary[self.kind == Kind::RestoreVolume] type="button" id={ (entry.slug) "-" (self.target) "-" (self.to.unwrap_or(0)) @if self.kind != Kind::Schedule { (self.value) } }
@@ -124,11 +124,11 @@ impl Action {
         }
     }
 
-    pub fn button_if(&self, is_offered: bool) -> Markup {
+    pub fn button_if(&self, is_offered: bool) -> Html {
         if is_offered { self.button() } else { ui::nothing() }
     }
 
-    pub fn dialog(&self) -> Markup {
+    pub fn dialog(&self) -> Html {
         let entry = self.kind.entry();
         html! {
             form hx-post=(self.url()) hx-target="#dialog-error" hx-disable="#dialog-submit" {
@@ -249,7 +249,7 @@ mod tests {
             let url = action.url();
             let (kind, query) = url.strip_prefix("actions/").unwrap().split_once('?').unwrap();
             assert_eq!(Action::parse(kind, &Params::parse(query.as_bytes())).unwrap(), action);
-            assert!(!action.dialog().0.contains("<script"));
+            assert!(!action.dialog().into_string().contains("<script"));
         }
     }
 }

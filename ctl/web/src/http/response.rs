@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
 use hyper::{StatusCode, body::Frame, header::HeaderValue};
-use maud::Markup;
+use maud::Html;
 use tonic::{Code, Status};
 
 pub const TEXT: &str = "text/plain; charset=utf-8";
@@ -37,8 +37,8 @@ impl Response {
         Self::bytes(TEXT, "").status(status)
     }
 
-    pub fn html(markup: Markup) -> Self {
-        Self::bytes("text/html; charset=utf-8", markup.0)
+    pub fn html(markup: Html) -> Self {
+        Self::bytes("text/html; charset=utf-8", markup.into_string())
     }
 
     /// Streams a body. An error aborts it, so that the client does not take it for complete.

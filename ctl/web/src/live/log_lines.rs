@@ -1,7 +1,7 @@
 //! Cleans, batches and renders log lines, and tracks the position in a log.
 
 use docker_core::times::{rfc3339_millis, rfc3339_nanos};
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::{
     model::access_log::Record,
     wire::{LogChunk, log_line::Stream},
@@ -42,7 +42,7 @@ impl Line {
         self.text = printable(&text);
     }
 
-    fn to_html(&self) -> Markup {
+    fn to_html(&self) -> Html {
         let time = rfc3339_millis(self.at_ns / NANOS_PER_MILLI);
         let color = self.task.bytes().map(usize::from).sum::<usize>() % TASK_COLORS;
         html! {
@@ -99,7 +99,7 @@ impl Batch {
     }
 
     /// Renders and removes the lines, if there are any.
-    pub fn take(&mut self) -> Option<Markup> {
+    pub fn take(&mut self) -> Option<Html> {
         self.trim();
         (!self.0.is_empty()).then(|| html! { @for line in self.0.drain(..) { (line.to_html()) } })
     }
@@ -158,7 +158,7 @@ mod tests {
     fn a_flood_of_markup_is_bounded_and_stays_text() {
         let mut batch = Batch::default();
         batch.extend(of_chunk(&chunk(0..5000), "web.1", 0));
-        assert_eq!(batch.take().unwrap().0.matches("&lt;script&gt;").count(), LINES_SHOWN);
+        assert_eq!(batch.take().unwrap().into_string().matches("&lt;script&gt;").count(), LINES_SHOWN);
         assert!(batch.take().is_none());
     }
 

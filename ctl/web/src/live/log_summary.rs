@@ -2,7 +2,7 @@
 
 use super::log_lines::LINES_SHOWN;
 use crate::ui::{self, Tone, format::sentence};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Default, PartialEq)]
@@ -16,7 +16,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    pub fn view(&self) -> Markup {
+    pub fn view(&self) -> Html {
         let gaps =
             html! { strong { "The result is incomplete." } @for gap in &self.gaps { p { (sentence(gap)) } } };
         html! {

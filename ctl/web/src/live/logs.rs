@@ -87,11 +87,11 @@ impl Viewer {
 
     async fn flush(&mut self, browser: &Browser) {
         if let Some(lines) = self.batch.take() {
-            browser.send(Update::Logs(lines.0)).await;
+            browser.send(Update::Logs(lines.into_string())).await;
         }
         if self.sent_summary.as_ref() != Some(&self.summary) {
             self.sent_summary = Some(self.summary.clone());
-            browser.send(Update::LogSummary(self.summary.view().0)).await;
+            browser.send(Update::LogSummary(self.summary.view().into_string())).await;
         }
     }
 }

@@ -164,11 +164,11 @@ async fn refresh(
             }
         };
         is_stale = outcome.is_err();
-        let update = match outcome {
-            Ok(rendered) if rendered.app.0 == shown => Update::Unchanged,
-            Ok(rendered) => {
-                shown.clone_from(&rendered.app.0);
-                Update::Content(rendered.app.0)
+        let update = match outcome.map(|rendered| rendered.app.into_string()) {
+            Ok(app) if app == shown => Update::Unchanged,
+            Ok(app) => {
+                shown.clone_from(&app);
+                Update::Content(app)
             }
             Err(error) if error.code() == Code::Unauthenticated => return,
             Err(error) => Update::Stale(outage(&error)),

@@ -11,7 +11,7 @@ use crate::{
     },
 };
 use docker_core::times::in_words;
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{Alert, AlertChannel, AlertSilence, ListAlertsRequest, ListAlertsResponse};
 use std::time::Duration;
 use tonic::Status;
@@ -23,12 +23,12 @@ const LIST: List<5> = List {
 };
 const CREATE_CHANNEL: &str = "shoal alert channel create --type slack --url-stdin ops";
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let body = view(cx, api.list_alerts(ListAlertsRequest {}).await?);
     Ok(html! { (cx.heading("Lasting problems, now and in the past.", ui::nothing())) (body) })
 }
 
-fn view(cx: &Context, mut listed: ListAlertsResponse) -> Markup {
+fn view(cx: &Context, mut listed: ListAlertsResponse) -> Html {
     listed.alerts.sort_by_key(|alert| alert.resolved_at != 0);
     let channels = listed.channels.iter().map(|it| channel(cx, it));
     html! {
@@ -77,7 +77,7 @@ fn row(cx: &Context, alert: &Alert) -> Row<5> {
     Row(alert.id.clone(), cells)
 }
 
-fn silence(cx: &Context, silence: &AlertSilence) -> Markup {
+fn silence(cx: &Context, silence: &AlertSilence) -> Html {
     let (scope, argument) = match silence.target.as_str() {
         "" => ("all alerts", "--all".to_owned()),
         target => (target, shell_word(target)),

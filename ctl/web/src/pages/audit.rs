@@ -7,7 +7,7 @@ use crate::{
         list::{List, Row},
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{AuditRecord, ReadAuditRequest};
 use std::collections::BTreeSet;
 use tonic::Status;
@@ -22,7 +22,7 @@ pub const LIST: List<5> = List {
     hint: ("Every change is recorded here. To read the log in a terminal:", "shoal swarm audit"),
 };
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let days = window_days(cx)?;
     let records = fetch(api, cx).await?;
     let keywords = |it: &AuditRecord| format!("{} {} {} {}", it.call, it.who, it.from, it.objects.join(" "));
@@ -39,7 +39,7 @@ pub fn window_days(cx: &Context) -> Result<u32, Status> {
 }
 
 /// Renders the current time window, and links to others.
-pub fn window_links(cx: &Context, current: u32) -> Markup {
+pub fn window_links(cx: &Context, current: u32) -> Html {
     let mut choices = BTreeSet::from(DAYS_OFFERED);
     choices.insert(current);
     let url = |days: u32| cx.params.clone().with("days", days).with("page", 1).url(&cx.page.url());

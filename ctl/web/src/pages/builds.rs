@@ -9,7 +9,7 @@ use crate::{
     },
 };
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{BuildCacheRecord, ListBuildCacheRequest, ListStacksRequest};
 use std::{cmp::Reverse, time::Duration};
 use tonic::Status;
@@ -23,7 +23,7 @@ const CACHE: List<5> = List {
     hint: ("Build an image from a Dockerfile:", "shoal build --push -t shoal.internal/app:1 ."),
 };
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let days = audit::window_days(cx)?;
     let mut builds = if cx.caller.is_admin() { audit::fetch(api, cx).await? } else { Vec::new() };
     builds.retain(|record| record.call == "Build");

@@ -8,7 +8,7 @@ use crate::{
         status,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{ListCertificatesRequest, SiteCertificate, site_certificate::Source};
 use tonic::Status;
 
@@ -21,7 +21,7 @@ const LIST: List<5> = List {
     ),
 };
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let certificates = api.list_certificates(ListCertificatesRequest {}).await?.certificates;
     Ok(html! {
         (cx.heading("The TLS certificates of routes.", ui::nothing()))

@@ -9,7 +9,7 @@ use crate::{
         format,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::{
     model::load::{add, latency_percentile_ms},
     wire::{LoadPoint, LoadSeries, load_series::Kind},
@@ -19,7 +19,7 @@ use proto::{
 const MARKS_LISTED: usize = 5;
 
 /// Renders the series of one kind. Requests are counted only on routes.
-pub fn section(cx: &Context, load: &Load, kind: Kind, has_routes: bool) -> Markup {
+pub fn section(cx: &Context, load: &Load, kind: Kind, has_routes: bool) -> Html {
     let selected = Range::selected(&cx.page, &cx.params);
     let url = |range: &Range| cx.params.clone().with("range", range.name).url(&cx.page.url());
     let missing = load.history.missing_nodes.join(", ");
@@ -48,15 +48,15 @@ pub fn section(cx: &Context, load: &Load, kind: Kind, has_routes: bool) -> Marku
 }
 
 /// Renders the reason why the load is unknown, if it is.
-pub fn failure(load: &Load) -> Markup {
+pub fn failure(load: &Load) -> Html {
     html! { @if let Some(error) = &load.error { (ui::notice(Tone::Warning, format!("Cannot read the load: {error}"))) } }
 }
 
-fn placeholder(text: &str) -> Markup {
+fn placeholder(text: &str) -> Html {
     html! { div.card.chart { p.waiting { (text) } } }
 }
 
-fn live(samples: &[(i64, Rates)], has_routes: bool) -> Markup {
+fn live(samples: &[(i64, Rates)], has_routes: bool) -> Html {
     let &[(start_ms, _), .., (end_ms, _)] = samples else { return placeholder("Measuring…") };
     let chart =
         |title: &'static str, color: &'static str, unit: fn(f64) -> String, select: fn(&Rates) -> f64| {
@@ -74,7 +74,7 @@ fn live(samples: &[(i64, Rates)], has_routes: bool) -> Markup {
     grid(&charts, &Axis { start_ms, end_ms, step_ms: Range::LIVE.span_ms, marks: &[] })
 }
 
-fn recorded(load: &Load, range: Range, kind: Kind, has_routes: bool) -> Markup {
+fn recorded(load: &Load, range: Range, kind: Kind, has_routes: bool) -> Html {
     let all: Vec<&LoadSeries> =
         load.history.series.iter().filter(|it| it.kind() == kind && !it.points.is_empty()).collect();
     if all.is_empty() {
@@ -133,11 +133,11 @@ fn traffic(points: &[LoadPoint]) -> [Chart; 3] {
     [count("Requests", "teal", |it| it.requests), count("5xx responses", "red", |it| it.errors), latency]
 }
 
-fn grid(charts: &[Chart], axis: &Axis<'_>) -> Markup {
+fn grid(charts: &[Chart], axis: &Axis<'_>) -> Html {
     html! { div.charts { @for chart in charts { (chart.view(axis)) } } }
 }
 
-fn legend(marks: &[Mark]) -> Markup {
+fn legend(marks: &[Mark]) -> Html {
     html! {
         @for (index, mark) in marks.iter().rev().take(MARKS_LISTED).enumerate() {
             @if index == 0 { " Dashed lines: " } @else { ", " }

@@ -9,7 +9,7 @@ use crate::{
     params::Params,
     ui::{self, Context, Tone, format::sentence},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{EditStackRequest, EditStackResponse, StackSource};
 use std::collections::HashMap;
 use tonic::Status;
@@ -19,7 +19,7 @@ const EXAMPLE: &str = "services:\n  web:\n    image: nginx\n    ports:\n      - 
 const UNSET: &str = "unset:";
 
 /// Links to the form, for a stack or, with an empty name, for a new one.
-pub fn button(cx: &Context, stack: &str) -> Markup {
+pub fn button(cx: &Context, stack: &str) -> Html {
     let (url, label) = match stack {
         "" => (Page::Deploy.url(), "Deploy a stack"),
         _ => (Params::default().with("name", stack).url(&Page::Deploy.url()), "Edit"),
@@ -27,7 +27,7 @@ pub fn button(cx: &Context, stack: &str) -> Markup {
     html! { @if cx.caller.may_open(&Page::Deploy) { a.button.primary href=(url) { (label) } } }
 }
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let source = match cx.params.get("name") {
         "" => None,
         stack => stack_source::get(api, stack).await?,
@@ -35,7 +35,7 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
     Ok(source.map_or_else(|| new_stack(cx), |source| existing_stack(&source)))
 }
 
-fn new_stack(cx: &Context) -> Markup {
+fn new_stack(cx: &Context) -> Html {
     let fields = html! {
         label.field { "Stack name" input name="name" value=(cx.params.get("name")) placeholder="Default: the name in the file"; }
         (file_field("", true))
@@ -47,7 +47,7 @@ fn new_stack(cx: &Context) -> Markup {
     }
 }
 
-fn existing_stack(source: &StackSource) -> Markup {
+fn existing_stack(source: &StackSource) -> Html {
     let is_followed = source.git.is_some();
     let fields = html! {
         input type="hidden" name="name" value=(source.stack);
@@ -82,7 +82,7 @@ fn existing_stack(source: &StackSource) -> Markup {
 }
 
 /// Renders the form, which updates of the page leave as it is.
-fn form(fields: Markup, offers_prune: bool) -> Markup {
+fn form(fields: Html, offers_prune: bool) -> Html {
     html! {
         form #deploy hx-post="deploy/preview" hx-target="#plan" hx-morph-skip spellcheck="false" autocapitalize="off" autocomplete="off" {
             div.fields {
@@ -97,14 +97,14 @@ fn form(fields: Markup, offers_prune: bool) -> Markup {
     }
 }
 
-fn file_field(text: &str, is_required: bool) -> Markup {
+fn file_field(text: &str, is_required: bool) -> Html {
     // Browsers drop one newline after the start tag.
     html! {
         label.field { "Compose file" textarea name="compose" rows="16" wrap="off" placeholder=(EXAMPLE) required[is_required] { "\n" (text) } }
     }
 }
 
-pub(super) fn variables_field(label: &str) -> Markup {
+pub(super) fn variables_field(label: &str) -> Html {
     html! {
         div.field {
             label.field { (label) textarea name="variables" rows="3" placeholder="TAG=1.2" aria-describedby="variables-help" {} }
@@ -158,7 +158,7 @@ fn request(form: &Params, dry_run: bool) -> Result<EditStackRequest, Status> {
     })
 }
 
-fn plan(response: &EditStackResponse, prune: bool) -> Markup {
+fn plan(response: &EditStackResponse, prune: bool) -> Html {
     html! {
         h2 { "Changes to " (response.stack) }
         @for warning in &response.warnings { (ui::notice(Tone::Warning, sentence(warning))) }

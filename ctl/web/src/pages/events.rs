@@ -8,7 +8,7 @@ use crate::{
         list::{List, Row, table},
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{ClusterEvent, WatchEventsRequest};
 use tonic::Status;
 
@@ -24,7 +24,7 @@ pub struct Entry {
     event: ClusterEvent,
 }
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let entries = fetch(api).await?;
     let keywords =
         |Entry { event, .. }: &Entry| [name(event), &event.r#type, &event.action, &details(event)].join(" ");
@@ -57,7 +57,7 @@ pub async fn fetch(api: &Api) -> Result<Vec<Entry>, Status> {
 }
 
 /// Renders the first `count` events, if there are any.
-pub fn summary(cx: &Context, entries: &[Entry], count: usize) -> Markup {
+pub fn summary(cx: &Context, entries: &[Entry], count: usize) -> Html {
     let rows = entries.iter().take(count).map(|entry| row(cx, entry));
     if entries.is_empty() { ui::nothing() } else { ui::section("Latest events", table(LIST.columns, rows)) }
 }

@@ -8,19 +8,19 @@ use crate::{
     params::Params,
     ui::{self, Context},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{FollowStackRequest, GitSource};
 use tonic::Status;
 
 pub const LABEL: &str = "Deploy from Git";
 
 /// Links to the form, for a stack or, with an empty name, for a new one.
-pub fn button(cx: &Context, stack: &str, label: &str) -> Markup {
+pub fn button(cx: &Context, stack: &str, label: &str) -> Html {
     let params = if stack.is_empty() { Params::default() } else { Params::default().with("name", stack) };
     html! { @if cx.caller.may_open(&Page::Follow) { a.button href=(params.url(&Page::Follow.url())) { (label) } } }
 }
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let source = match cx.params.get("name") {
         "" => None,
         stack => stack_source::get(api, stack).await?,
@@ -29,7 +29,7 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
 }
 
 /// Renders the form with the present options, because following again replaces them.
-fn view(cx: &Context, git: &GitSource) -> Markup {
+fn view(cx: &Context, git: &GitSource) -> Html {
     html! {
         (cx.heading("The cluster builds and deploys the Compose file of a repository, now and after each push.", ui::nothing()))
         form #follow-git .fields hx-post="follow" hx-target="#follow-error" hx-disable="#follow-submit" hx-morph-skip spellcheck="false"

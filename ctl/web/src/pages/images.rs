@@ -9,7 +9,7 @@ use crate::{
     },
 };
 use docker_core::image::familiar;
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{ClusterImage, ListClusterImagesRequest};
 use tonic::Status;
 
@@ -19,7 +19,7 @@ const LIST: List<6> = List {
     hint: ("Build an image, and store it in the cluster:", "shoal build --push -t shoal.internal/app:1 ."),
 };
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let listed = api.list_cluster_images(ListClusterImagesRequest {}).await?;
     Ok(html! {
         (cx.heading("The images that the cluster stores and replicates.", ui::nothing()))

@@ -12,7 +12,7 @@ use crate::{
         status,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{CronRun, ListServicesRequest, Service, cron_run::Outcome};
 use tonic::Status;
 
@@ -22,7 +22,7 @@ const LIST: List<6> = List {
     hint: ("Run a command once, or on a schedule:", "shoal job run --schedule @daily alpine date"),
 };
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let mut jobs = api.list_services(ListServicesRequest {}).await?.services;
     jobs.retain(is_job);
     jobs.sort_by(|a, b| service_name(a).cmp(service_name(b)));
@@ -45,7 +45,7 @@ fn row(cx: &Context, job: &Service) -> Row<6> {
     Row(job.id.clone(), cells)
 }
 
-pub fn schedule(cx: &Context, job: &Service) -> Markup {
+pub fn schedule(cx: &Context, job: &Service) -> Html {
     html! {
         @if let Some(schedule) = job.spec.as_ref().and_then(|spec| spec.schedule.as_ref()) {
             code { (schedule.cron) " " (schedule.time_zone) }
@@ -55,7 +55,7 @@ pub fn schedule(cx: &Context, job: &Service) -> Markup {
     }
 }
 
-pub fn runs(cx: &Context, job: &Service) -> Markup {
+pub fn runs(cx: &Context, job: &Service) -> Html {
     let Some(cron) = job.cron.as_ref().filter(|cron| !cron.runs.is_empty()) else { return ui::nothing() };
     let row = |(index, entry): (usize, &CronRun)| {
         let outcome = match (&entry.run, entry.outcome()) {

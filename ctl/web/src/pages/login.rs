@@ -4,7 +4,7 @@ use crate::{
     http::assets,
     ui::{self, layout},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub struct Login<'a> {
     /// The hostname of a hosted dashboard.
@@ -17,7 +17,7 @@ pub struct Login<'a> {
 }
 
 impl Login<'_> {
-    pub fn view(&self) -> Markup {
+    pub fn view(&self) -> Html {
         let content = html! {
             @if let Some(error) = self.error { (ui::alert(error)) }
             // A hosted link waits for a click: mail scanners run scripts, and any user can send a link to another.

@@ -4,9 +4,9 @@ use crate::{
     log_query::{LogQuery, LogTarget},
     ui::{self, Context, list::filter_box},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
-pub fn view(cx: &Context) -> Markup {
+pub fn view(cx: &Context) -> Html {
     let Some(target) = cx.page.log_target() else { return ui::nothing() };
     let is_requests = matches!(target, LogTarget::Requests(_));
     // Whole minutes keep the command from changing at each refresh.
@@ -30,7 +30,7 @@ pub fn view(cx: &Context) -> Markup {
     }
 }
 
-fn field(cx: &Context, name: &str, title: &str, example: &str) -> Markup {
+fn field(cx: &Context, name: &str, title: &str, example: &str) -> Html {
     html! {
         label.parameter {
             (title)

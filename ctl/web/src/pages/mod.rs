@@ -42,7 +42,7 @@ use crate::{
     wording::Wording,
 };
 use futures::{FutureExt, future::BoxFuture};
-use maud::Markup;
+use maud::Html;
 use proto::wire::{Incident, PayloadKind};
 use std::{
     future::ready,
@@ -66,7 +66,7 @@ pub struct Visit {
 
 pub struct Rendered {
     /// The content of `#app`.
-    pub app: Markup,
+    pub app: Html,
     /// The error that the content shows in place of the page.
     pub rejection: Option<Status>,
 }
@@ -131,7 +131,7 @@ fn timeout_error(has_quorum: bool) -> Status {
     }
 }
 
-fn load<'a>(api: &'a Api, cx: &'a Context, measured: &'a Load) -> BoxFuture<'a, Result<Markup, Status>> {
+fn load<'a>(api: &'a Api, cx: &'a Context, measured: &'a Load) -> BoxFuture<'a, Result<Html, Status>> {
     match &cx.page {
         page if !cx.caller.may_open(page) => {
             let reason =

@@ -9,7 +9,7 @@ use crate::{
         list::{ACTIONS, List, Row},
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{ListNetworksRequest, Network};
 use tonic::Status;
 
@@ -19,7 +19,7 @@ const LIST: List<6> = List {
     hint: ("Connect services across nodes:", "shoal network create backend"),
 };
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let mut networks = api.list_networks(ListNetworksRequest {}).await?.networks;
     networks.sort_by(|a, b| name(a).cmp(name(b)));
     Ok(html! {

@@ -8,14 +8,14 @@ use crate::{
     page::Page,
     ui::{self, Context, format::sentence, incident, status},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{
     Availability, GetNodeRequest, ListAllocationsRequest, ListTasksRequest, Node, NodeAllocation, NodeState,
     Task, load_series,
 };
 use tonic::Status;
 
-pub async fn load(api: &Api, cx: &Context, id: &str, load: &Load) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, id: &str, load: &Load) -> Result<Html, Status> {
     let (node, allocations, tasks, observed) = tokio::try_join!(
         api.get_node(GetNodeRequest { node: id.to_owned() }),
         api.list_allocations(ListAllocationsRequest {}),
@@ -40,7 +40,7 @@ fn view(
     tasks: &[Task],
     load: &Load,
     health: &health::Status,
-) -> Markup {
+) -> Html {
     let spec = node.spec.clone().unwrap_or_default();
     let down = node.status.as_ref().filter(|status| status.state() == NodeState::Down);
     let button = |kind| Action { name: nodes::name(node).to_owned(), ..Action::new(kind, &node.id) }.button();
@@ -62,7 +62,7 @@ fn view(
     }
 }
 
-fn facts(node: &Node, allocation: NodeAllocation, load: &Load) -> Markup {
+fn facts(node: &Node, allocation: NodeAllocation, load: &Load) -> Html {
     let description = node.description.clone().unwrap_or_default();
     let taints = node.spec.as_ref().and_then(|spec| spec.taints.as_ref()).map(|taints| taints.list.join(" "));
     let [cpus, memory, disk] = nodes::capacity(node, allocation, load);

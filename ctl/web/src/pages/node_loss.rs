@@ -2,12 +2,12 @@
 
 use crate::ui::{self, Tone, format::sentence};
 use health::{NodeLoss, Risk};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const SHOWN: usize = 5;
 
 /// Renders the first risks of the cluster.
-pub fn summary(loss: &NodeLoss) -> Markup {
+pub fn summary(loss: &NodeLoss) -> Html {
     let body = html! {
         p.muted { (sentence(&loss.summary)) }
         @for risk in loss.risks.iter().take(SHOWN) { (notice(risk)) }
@@ -17,7 +17,7 @@ pub fn summary(loss: &NodeLoss) -> Markup {
 }
 
 /// Renders all risks of one node, if it has any.
-pub fn of_node(loss: &NodeLoss, hostname: &str) -> Markup {
+pub fn of_node(loss: &NodeLoss, hostname: &str) -> Html {
     let risks: Vec<&Risk> =
         loss.risks.iter().filter(|it| it.nodes.iter().any(|name| name == hostname)).collect();
     if risks.is_empty() {
@@ -26,6 +26,6 @@ pub fn of_node(loss: &NodeLoss, hostname: &str) -> Markup {
     ui::section("Node loss", html! { @for risk in risks { (notice(risk)) } })
 }
 
-fn notice(risk: &Risk) -> Markup {
+fn notice(risk: &Risk) -> Html {
     ui::notice(Tone::Neutral, html! { p { (sentence(&risk.description())) } (ui::command(&risk.command)) })
 }

@@ -11,7 +11,7 @@ use crate::{
     },
 };
 use docker_core::{node::hostname, words};
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{ListAllocationsRequest, ListNodesRequest, Node, NodeAllocation};
 use std::collections::HashMap;
 use tonic::Status;
@@ -22,7 +22,7 @@ const LIST: List<8> = List {
     hint: ("Print the command that joins a node:", "shoal swarm join-token worker"),
 };
 
-pub async fn load(api: &Api, cx: &Context, load: &Load) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, load: &Load) -> Result<Html, Status> {
     let fleet = Fleet::fetch(api).await?;
     let keywords =
         |node: &Node| [hostname(node), &node.id, role(node), address(node), status::node(node).1].join(" ");
@@ -53,7 +53,7 @@ impl Fleet {
     }
 
     /// Renders the first `count` nodes.
-    pub fn summary(&self, count: usize, load: &Load) -> Markup {
+    pub fn summary(&self, count: usize, load: &Load) -> Html {
         let body = html! {
             (table(LIST.columns, self.nodes.iter().take(count).map(|node| self.row(node, load))))
             @if self.nodes.len() > count { p { (ui::link(&Page::Nodes, &format!("All {} nodes", self.nodes.len()))) } }
@@ -94,7 +94,7 @@ pub fn address(node: &Node) -> &str {
 }
 
 /// Renders the use of a node's CPUs, memory and disk, and the reservations.
-pub fn capacity(node: &Node, allocation: NodeAllocation, load: &Load) -> [Markup; 3] {
+pub fn capacity(node: &Node, allocation: NodeAllocation, load: &Load) -> [Html; 3] {
     let (cpus, memory) = node.description.as_ref().map_or((0, 0), |it| (it.nano_cpus, it.memory_bytes));
     let usage = load.usage.get(&node.id).copied().unwrap_or_default();
     let cell = |used: Option<u64>, whole: u64, detail: String| {

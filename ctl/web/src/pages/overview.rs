@@ -8,13 +8,13 @@ use crate::{
     ui::{self, Context, Tone, format::sentence, incident},
 };
 use health::HealthCheck;
-use maud::{Markup, html};
+use maud::{Html, html};
 use tonic::Status;
 
 /// The number of nodes and of events.
 const SHOWN: usize = 6;
 
-pub async fn load(api: &Api, cx: &Context, load: &Load) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, load: &Load) -> Result<Html, Status> {
     let events =
         async { if cx.caller.may_open(&Page::Events) { events::fetch(api).await } else { Ok(Vec::new()) } };
     let (observed, fleet, events) =
@@ -32,7 +32,7 @@ pub async fn load(api: &Api, cx: &Context, load: &Load) -> Result<Markup, Status
     })
 }
 
-fn tile(check: &HealthCheck) -> Markup {
+fn tile(check: &HealthCheck) -> Html {
     let badge =
         if check.problems.is_empty() { Tone::Good.badge("OK") } else { Tone::Warning.badge("Problem") };
     html! { a.card.check href=(list_of(check).url()) { strong { (check.title) } (badge) p { (sentence(&check.summary)) } } }

@@ -6,7 +6,7 @@ use crate::{
     ui::{self, Context, Tone},
 };
 use docker_core::words;
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{ListReleasesRequest, Release, ServiceSpec, release::State};
 use std::collections::{BTreeMap, BTreeSet};
 use tonic::Status;
@@ -16,7 +16,7 @@ pub async fn list(api: &Api, stack: &str) -> Result<Vec<Release>, Status> {
     Ok(api.list_releases(ListReleasesRequest { stack: stack.to_owned(), with_specs: true }).await?.releases)
 }
 
-pub fn section(cx: &Context, stack: &str, releases: &[Release]) -> Markup {
+pub fn section(cx: &Context, stack: &str, releases: &[Release]) -> Html {
     let Some(newest) = releases.last() else { return ui::nothing() };
     let cards = html! {
         @for (index, release) in releases.iter().enumerate().rev() {
@@ -26,7 +26,7 @@ pub fn section(cx: &Context, stack: &str, releases: &[Release]) -> Markup {
     ui::section("Releases", cards)
 }
 
-fn card(cx: &Context, stack: &str, release: &Release, before: Option<&Release>, newest: u64) -> Markup {
+fn card(cx: &Context, stack: &str, release: &Release, before: Option<&Release>, newest: u64) -> Html {
     let tone = match release.state() {
         State::Running => Tone::Busy,
         State::Succeeded => Tone::Good,

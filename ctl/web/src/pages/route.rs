@@ -7,11 +7,11 @@ use crate::{
     page::{Page, RouteTab},
     ui::{self, Context, incident},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{ListRoutesRequest, load_series::Kind};
 use tonic::Status;
 
-pub async fn load(api: &Api, cx: &Context, host: &str, tab: RouteTab, load: &Load) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, host: &str, tab: RouteTab, load: &Load) -> Result<Html, Status> {
     let body = match tab {
         RouteTab::Overview => overview(api, cx, host, load).await?,
         // Requests outlive their route.
@@ -24,7 +24,7 @@ pub async fn load(api: &Api, cx: &Context, host: &str, tab: RouteTab, load: &Loa
     })
 }
 
-async fn overview(api: &Api, cx: &Context, host: &str, load: &Load) -> Result<Markup, Status> {
+async fn overview(api: &Api, cx: &Context, host: &str, load: &Load) -> Result<Html, Status> {
     let mut listed = api.list_routes(ListRoutesRequest {}).await?.routes;
     listed.retain(|it| it.route.as_ref().is_some_and(|route| route.host == host));
     if listed.is_empty() {

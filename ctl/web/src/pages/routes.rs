@@ -9,7 +9,7 @@ use crate::{
         status,
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{ListRoutesRequest, ListedRoute, route_tls::Mode};
 use tonic::Status;
 
@@ -19,7 +19,7 @@ const LIST: List<5> = List {
     hint: ("Serve a service over HTTPS:", "shoal service update --route-add app.example.com:80 web"),
 };
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let listed = api.list_routes(ListRoutesRequest {}).await?;
     let (running, desired) = (listed.proxies_running, listed.proxies_desired);
     Ok(html! {
@@ -33,7 +33,7 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
 }
 
 /// Renders the routes of a service or stack, if it has any.
-pub fn section(routes: &[ListedRoute]) -> Markup {
+pub fn section(routes: &[ListedRoute]) -> Html {
     if routes.is_empty() {
         ui::nothing()
     } else {
@@ -70,7 +70,7 @@ fn row(listed: &ListedRoute) -> Row<5> {
     )
 }
 
-fn backends(listed: &ListedRoute) -> Markup {
+fn backends(listed: &ListedRoute) -> Html {
     match listed.ready_tasks {
         _ if listed.idle => Tone::Neutral.badge("Idle"),
         0 => Tone::Bad.badge("None ready"),

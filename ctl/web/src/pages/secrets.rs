@@ -9,7 +9,7 @@ use crate::{
         list::{ACTIONS, List, Row},
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{ListPayloadsRequest, Payload, PayloadKind};
 use tonic::Status;
 
@@ -21,7 +21,7 @@ const SECRETS: List<6> = List {
 const CONFIGS: List<6> =
     List { noun: "configs", hint: (SECRETS.hint.0, "shoal config create site site.conf"), ..SECRETS };
 
-pub async fn load(api: &Api, cx: &Context, kind: PayloadKind) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, kind: PayloadKind) -> Result<Html, Status> {
     let mut all =
         api.list_payloads(ListPayloadsRequest { kind: kind.into(), with_content: false }).await?.payloads;
     all.sort_by(|a, b| name(a).cmp(name(b)));

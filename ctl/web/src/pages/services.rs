@@ -11,7 +11,7 @@ use crate::{
     },
 };
 use docker_core::words;
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{ListServicesRequest, Service};
 use tonic::Status;
 
@@ -21,7 +21,7 @@ const LIST: List<6> = List {
     hint: ("Deploy a stack, or create a service:", "shoal service create --name web -p 8080:80 nginx"),
 };
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let services = api.list_services(ListServicesRequest {}).await?.services;
     Ok(html! {
         (cx.heading("Long-running workloads.", super::deploy::button(cx, "")))
@@ -29,7 +29,7 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
     })
 }
 
-pub fn list(cx: &Context, mut services: Vec<&Service>) -> Markup {
+pub fn list(cx: &Context, mut services: Vec<&Service>) -> Html {
     services.sort_by_key(|service| service_name(service));
     LIST.view(cx, &services, |service| keywords(cx, service), |service| row(cx, service))
 }
@@ -53,7 +53,7 @@ fn row(cx: &Context, service: &Service) -> Row<6> {
 }
 
 /// Renders the running tasks of a service, or the completed tasks of a job or a one-shot service.
-pub fn task_meter(service: &Service) -> Markup {
+pub fn task_meter(service: &Service) -> Html {
     let (part, whole, suffix) = match &service.job {
         Some(job) => (job.completed_tasks, job.total_tasks, " completed"),
         None if service.running_tasks == 0 && service.completed_replicas > 0 => {
@@ -64,7 +64,7 @@ pub fn task_meter(service: &Service) -> Markup {
     ui::meter(part.into(), whole.into(), &format!("{part}/{whole}{suffix}"))
 }
 
-pub fn ports(service: &Service) -> Markup {
+pub fn ports(service: &Service) -> Html {
     const SHOWN: usize = 4;
     html! {
         @for port in service.ports.iter().take(SHOWN) {

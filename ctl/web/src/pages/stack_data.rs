@@ -9,7 +9,7 @@ use crate::{
         list::{ACTIONS, Row, table},
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::{
     model::BackupPolicy,
     wire::{ListVolumeBackupsResponse, StackSnapshot, VolumeBackupStatus, VolumeOperation},
@@ -22,7 +22,7 @@ const LISTED_MAX: usize = 100;
 const RECENT_MS: i64 = 3_600_000;
 
 /// Renders nothing for a stack without data.
-pub fn sections(cx: &Context, stack: &str, listed: &ListVolumeBackupsResponse) -> Markup {
+pub fn sections(cx: &Context, stack: &str, listed: &ListVolumeBackupsResponse) -> Html {
     let is_shown = |it: &&VolumeBackupStatus| {
         it.stack == stack && !it.is_removed && (!it.services.is_empty() || !it.snapshots.is_empty())
     };
@@ -69,7 +69,7 @@ fn volume_row(cx: &Context, volume: &VolumeBackupStatus, may_change: bool) -> Ro
 }
 
 /// Renders the running snapshots and restores, or else the outcome of the last one, unless the list of snapshots shows it.
-fn activity(stack: &str, listed: &ListVolumeBackupsResponse) -> Markup {
+fn activity(stack: &str, listed: &ListVolumeBackupsResponse) -> Html {
     let is_own = |name: &String| listed.volumes.iter().any(|it| it.name == *name && it.stack == stack);
     let is_relevant = |it: &&VolumeOperation| {
         matches!(it.kind.as_str(), "snapshot" | "restore" | "move") && it.volumes.iter().any(is_own)
@@ -92,7 +92,7 @@ fn activity(stack: &str, listed: &ListVolumeBackupsResponse) -> Markup {
     }
 }
 
-fn snapshots(cx: &Context, stack: &str, all: &[StackSnapshot]) -> Markup {
+fn snapshots(cx: &Context, stack: &str, all: &[StackSnapshot]) -> Html {
     let (first, older) = all.split_at(all.len().min(SHOWN));
     let view = |snapshots: &[StackSnapshot]| {
         let rows = snapshots.iter().take(LISTED_MAX).map(|it| snapshot_row(cx, stack, it));
@@ -167,9 +167,9 @@ mod tests {
             "{shown}"
         );
         assert_eq!(
-            [Level::Viewer, Level::Operator].map(|role| view(role).0.matches("hx-get").count()),
+            [Level::Viewer, Level::Operator].map(|role| view(role).into_string().matches("hx-get").count()),
             [0, 3]
         );
-        assert_eq!(sections(&context(Level::Admin, ""), "blog", &Default::default()).0, "");
+        assert_eq!(sections(&context(Level::Admin, ""), "blog", &Default::default()).into_string(), "");
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     ui::{self, Context, Tone, format::sentence, icon::Icon},
 };
 use docker_core::words;
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::{
     model::git::GitUrl,
     wire::{GetStackSourceRequest, GitSource, StackRun, StackSource, stack_run::State},
@@ -24,7 +24,7 @@ pub async fn get(api: &Api, stack: &str) -> Result<Option<StackSource>, Status> 
 }
 
 /// Renders the state of a followed repository.
-pub fn badge(source: &StackSource) -> Markup {
+pub fn badge(source: &StackSource) -> Html {
     let Some(git) = &source.git else { return ui::nothing() };
     let tone = match git.runs.last().map(StackRun::state) {
         _ if source.is_suspended || !git.fetch_error.is_empty() => Tone::Warning,
@@ -34,7 +34,7 @@ pub fn badge(source: &StackSource) -> Markup {
     tone.badge(&words::source_state(source))
 }
 
-pub fn view(cx: &Context, source: &StackSource) -> Markup {
+pub fn view(cx: &Context, source: &StackSource) -> Html {
     let variables = html! { ul.chips { @for name in &source.variables { li { code { (name) } } } } };
     html! {
         @if let Some(git) = &source.git {
@@ -57,7 +57,7 @@ pub fn view(cx: &Context, source: &StackSource) -> Markup {
     }
 }
 
-fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Markup {
+fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Html {
     let may_change = cx.caller.may_change(&source.stack);
     let facts = [
         ("Repository", ui::code(&git.url)),
@@ -95,11 +95,11 @@ fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Markup {
     }
 }
 
-fn copyable(label: &str, value: &str) -> Markup {
+fn copyable(label: &str, value: &str) -> Html {
     html! { @if !value.is_empty() { div.field { (label) (ui::copyable(value, label)) } } }
 }
 
-fn runs(cx: &Context, source: &StackSource, git: &GitSource) -> Markup {
+fn runs(cx: &Context, source: &StackSource, git: &GitSource) -> Html {
     let url = git.url.parse::<GitUrl>().ok();
     html! {
         @for (index, run) in git.runs.iter().rev().enumerate() {

@@ -12,7 +12,7 @@ use crate::{
         status::{self, Health},
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{
     GetStackRequest, ListRoutesRequest, ListServicesRequest, ListStacksRequest, Service, Stack, StackSource,
     StackSpec,
@@ -26,7 +26,7 @@ const LIST: List<6> = List {
     hint: ("Deploy a Compose file:", "shoal stack deploy -c compose.yaml app"),
 };
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let (mut listed, all, sources) = tokio::try_join!(
         api.list_stacks(ListStacksRequest {}),
         api.list_services(ListServicesRequest {}),
@@ -51,7 +51,7 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
     })
 }
 
-pub async fn load_one(api: &Api, cx: &Context, stack: &str) -> Result<Markup, Status> {
+pub async fn load_one(api: &Api, cx: &Context, stack: &str) -> Result<Html, Status> {
     let (found, source, all) = tokio::join!(
         api.get_stack(GetStackRequest { stack: stack.to_owned() }),
         stack_source::get(api, stack),
@@ -93,7 +93,7 @@ pub async fn load_one(api: &Api, cx: &Context, stack: &str) -> Result<Markup, St
     })
 }
 
-async fn overview(api: &Api, cx: &Context, name: &str, members: Vec<&Service>) -> Result<Markup, Status> {
+async fn overview(api: &Api, cx: &Context, name: &str, members: Vec<&Service>) -> Result<Html, Status> {
     let (mut listed, history, backups) = tokio::try_join!(
         api.list_routes(ListRoutesRequest {}),
         releases::list(api, name),

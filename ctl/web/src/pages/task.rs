@@ -9,11 +9,11 @@ use crate::{
     ui::{self, Context, format::sentence, status},
 };
 use docker_core::{task::service_name, words};
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{GetTaskRequest, ListNodesRequest, Node, Task};
 use tonic::Status;
 
-pub async fn load(api: &Api, cx: &Context, id: &str, tab: TaskTab) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, id: &str, tab: TaskTab) -> Result<Html, Status> {
     let task = api.get_task(GetTaskRequest { task: id.to_owned() }).await?;
     let body = match tab {
         TaskTab::Overview => overview(cx, &task, &api.list_nodes(ListNodesRequest {}).await?.nodes),
@@ -27,7 +27,7 @@ pub async fn load(api: &Api, cx: &Context, id: &str, tab: TaskTab) -> Result<Mar
     })
 }
 
-fn overview(cx: &Context, task: &Task, nodes: &[Node]) -> Markup {
+fn overview(cx: &Context, task: &Task, nodes: &[Node]) -> Html {
     let (reported, reason) = (task.status.clone().unwrap_or_default(), health::task_reason(task));
     let addresses: Vec<&str> = task.addresses.iter().map(|address| address.ipv4.as_str()).collect();
     let facts = [
@@ -48,7 +48,7 @@ fn overview(cx: &Context, task: &Task, nodes: &[Node]) -> Markup {
     }
 }
 
-fn terminal(task: &Task) -> Markup {
+fn terminal(task: &Task) -> Html {
     html! {
         section #shell hx-morph-skip {
             link rel="stylesheet" href=(assets::url("vendor/xterm/xterm.css"));

@@ -11,12 +11,12 @@ use crate::{
     },
 };
 use docker_core::task::service_name;
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{DesiredState, Node, Task, TaskState};
 use std::cmp::Reverse;
 
 /// Renders the current tasks by slot, and then the replaced ones, the newest first. `command` is for the empty state.
-pub fn section(cx: &Context, tasks: &[Task], nodes: &[Node], command: &str) -> Markup {
+pub fn section(cx: &Context, tasks: &[Task], nodes: &[Node], command: &str) -> Html {
     let mut tasks: Vec<&Task> = tasks.iter().collect();
     tasks.sort_by_cached_key(|&task| {
         let replaced = is_replaced(task).then_some(Reverse(task.created_at));
@@ -64,7 +64,7 @@ fn row(cx: &Context, task: &Task, nodes: &[Node]) -> Row<6> {
 }
 
 /// Links to a task's node, or to the explanation of why it has none.
-pub fn placement(task: &Task, nodes: &[Node]) -> Markup {
+pub fn placement(task: &Task, nodes: &[Node]) -> Html {
     if task.node_id.is_empty() && !is_replaced(task) {
         ui::link(&Page::Service(service_name(task).to_owned(), ServiceTab::Placement), "Why none?")
     } else {
@@ -78,7 +78,7 @@ mod tests {
     use crate::fixtures::{SCRIPT, context, service, text};
     use proto::wire::{Level, TaskStatus};
 
-    fn view(role: Level, state: TaskState, message: &str) -> Markup {
+    fn view(role: Level, state: TaskState, message: &str) -> Html {
         let status = Some(TaskStatus { state: state.into(), message: message.into(), ..Default::default() });
         let task = Task { slot: "1".into(), spec: service("db").spec, status, ..Default::default() };
         section(&context(role, ""), &[task], &[], "")
@@ -90,12 +90,13 @@ mod tests {
             text(view(Level::Viewer, TaskState::Pending, "no memory"))
                 .ends_with("db.1 Pending no memory Why none? now")
         );
-        assert!(!view(Level::Viewer, TaskState::Pending, SCRIPT).0.contains("<script"));
+        assert!(!view(Level::Viewer, TaskState::Pending, SCRIPT).into_string().contains("<script"));
     }
 
     #[test]
     fn a_viewer_is_offered_no_terminal() {
-        let has_terminal = |role| view(role, TaskState::Running, "").0.contains("Terminal in db.1");
+        let has_terminal =
+            |role| view(role, TaskState::Running, "").into_string().contains("Terminal in db.1");
         assert_eq!([Level::Viewer, Level::Operator].map(has_terminal), [false, true]);
     }
 }

@@ -9,7 +9,7 @@ use crate::{
         list::{ACTIONS, List, Row},
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::ListUsersRequest;
 use tonic::Status;
 
@@ -19,7 +19,7 @@ const LIST: List<4> = List {
     hint: ("Give someone remote access:", "shoal user create --role operator alice"),
 };
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let users = api.list_users(ListUsersRequest {}).await?.users;
     let mut users: Vec<_> =
         users.into_iter().map(|user| (user.created_at, Caller::new(Some(user)))).collect();

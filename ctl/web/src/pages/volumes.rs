@@ -8,7 +8,7 @@ use crate::{
         list::{List, Row},
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::{
     model::retired::is_retired,
     wire::{
@@ -29,7 +29,7 @@ const LIST: List<8> = List {
 
 const SET_POLICY: &str = "shoal volume update --backup @daily VOLUME";
 
-pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let mut listed = api.list_cluster_volumes(ListClusterVolumesRequest::default()).await?;
     listed.volumes.retain(|it| !is_retired(it.name()));
     let backups = backups(api, "").await?;
@@ -58,7 +58,7 @@ fn backup_of<'a>(
 }
 
 /// Renders the backup problems with their remedies, the running operations, and the count of unprotected volumes.
-fn notices(copies: &[ClusterVolume], backups: &ListVolumeBackupsResponse) -> Markup {
+fn notices(copies: &[ClusterVolume], backups: &ListVolumeBackupsResponse) -> Html {
     let problems = copies.iter().filter_map(|copy| {
         let is_lost = copy.status() == cluster_volume::Status::Lost;
         Some((copy.name(), health::backup_problem(backups, backup_of(copy, backups)?, is_lost)?))
@@ -81,7 +81,7 @@ fn notices(copies: &[ClusterVolume], backups: &ListVolumeBackupsResponse) -> Mar
     }
 }
 
-fn notice(tone: Tone, text: &str, command: Option<&str>) -> Markup {
+fn notice(tone: Tone, text: &str, command: Option<&str>) -> Html {
     ui::notice(tone, html! { p { (text) } @if let Some(command) = command { (ui::command(command)) } })
 }
 
@@ -114,7 +114,7 @@ fn row(
     Row(format!("{}-{}", listed.node_id, volume.name), cells)
 }
 
-fn replication(volume: &ReplicatedVolume) -> Markup {
+fn replication(volume: &ReplicatedVolume) -> Html {
     let tone = match volume.state() {
         State::Unavailable => Tone::Bad,
         State::Degraded => Tone::Warning,
@@ -130,7 +130,7 @@ fn replication(volume: &ReplicatedVolume) -> Markup {
     html! { (tone.badge(&format::sentence(&health::replication_state(volume)))) (ui::detail(&standby)) }
 }
 
-pub fn last_backup(cx: &Context, volume: &VolumeBackupStatus) -> Markup {
+pub fn last_backup(cx: &Context, volume: &VolumeBackupStatus) -> Html {
     html! {
         @if let Some(snapshot) = volume.snapshots.first() { (cx.time(snapshot.created_at)) " " }
         @if !volume.error.is_empty() { (Tone::Bad.badge("Failed")) }

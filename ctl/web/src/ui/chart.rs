@@ -2,7 +2,7 @@
 
 use super::format;
 use crate::load::Mark;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The height of the largest value, in percent of the chart's.
 const PEAK_HEIGHT: f64 = 85.0;
@@ -36,7 +36,7 @@ impl Axis<'_> {
 }
 
 impl Chart {
-    pub fn view(&self, axis: &Axis<'_>) -> Markup {
+    pub fn view(&self, axis: &Axis<'_>) -> Html {
         let unit = self.unit;
         let peak = self.points.iter().copied().max_by(|a, b| a.1.total_cmp(&b.1));
         html! {
@@ -54,7 +54,7 @@ impl Chart {
     }
 
     /// Scales the series to a square of 100 by 100. The scale covers at least one unit, so that noise stays flat.
-    fn plot(&self, axis: &Axis<'_>, peak: f64) -> Markup {
+    fn plot(&self, axis: &Axis<'_>, peak: f64) -> Html {
         let unit = self.unit;
         let x = |at: i64| format!("{:.1}", axis.x(at));
         let point = |(at, value): &(i64, f64)| {
@@ -93,7 +93,7 @@ mod tests {
         let points = vec![(0, 50.0), (10, 0.0), (90, 0.0)];
         let chart = Chart { title: "CPU", color: "blue", headline: None, unit: format::decimal, points };
         let marks = [Mark { at_ms: 25, title: "shop release 2".into(), url: String::new() }];
-        let svg = chart.view(&Axis { start_ms: 0, end_ms: 100, step_ms: 10, marks: &marks }).0;
+        let svg = chart.view(&Axis { start_ms: 0, end_ms: 100, step_ms: 10, marks: &marks }).into_string();
         for part in
             ["\"0.0,15.0 10.0,100.0\"", "\"90.0,100.0 90.0,100.0\"", "x1=\"25.0\"", "Peak 50 at Jan 1 00:00"]
         {

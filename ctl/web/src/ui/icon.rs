@@ -1,6 +1,6 @@
 //! Line icons on a grid of 16 by 16. They accompany text, so screen readers skip them.
 
-use maud::{Markup, Render, html};
+use maud::{Output, ToHtml, html};
 
 #[derive(Debug, Clone, Copy)]
 pub enum Icon {
@@ -37,8 +37,8 @@ pub enum Icon {
 
 const CIRCLE: &str = "M8 1.75a6.25 6.25 0 1 0 0 12.5a6.25 6.25 0 1 0 0-12.5";
 
-impl Render for Icon {
-    fn render(&self) -> Markup {
+impl ToHtml for Icon {
+    fn append_html_to(&self, output: &mut Output) {
         let paths: &[&str] = match self {
             Self::Back => &["M10 4 6 8l4 4"],
             Self::Bell => &["M2.5 11.5h11L12 9V6a4 4 0 0 0-8 0v3zM6.5 14h3"],
@@ -72,6 +72,6 @@ impl Render for Icon {
             Self::User => &["M8 2a2.75 2.75 0 1 0 0 5.5A2.75 2.75 0 1 0 8 2M2.5 14c0-5.3 11-5.3 11 0"],
             Self::Warning => &["M8 2l6.5 11.5h-13zM8 6.5V9M8 11.3v.1"],
         };
-        html! { svg.icon viewBox="0 0 16 16" aria-hidden="true" { path d=(paths.concat()) {} } }
+        output.push(html! { svg.icon viewBox="0 0 16 16" aria-hidden="true" { path d=(paths.concat()) {} } });
     }
 }

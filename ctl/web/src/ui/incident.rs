@@ -6,7 +6,7 @@ use crate::{
     caller::Caller,
     page::Page,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::Incident;
 
 /// The number of incidents, and of each one's effects, that are not collapsed.
@@ -30,7 +30,7 @@ pub fn is_about_node(part: &Incident, name: &str) -> bool {
 }
 
 /// Renders the incidents with a relevant cause or effect, if there are any.
-pub fn list(caller: &Caller, all: &[Incident], is_relevant: &dyn Fn(&Incident) -> bool) -> Markup {
+pub fn list(caller: &Caller, all: &[Incident], is_relevant: &dyn Fn(&Incident) -> bool) -> Html {
     let incidents: Vec<&Incident> = all.iter().filter(|incident| parts(incident).any(is_relevant)).collect();
     let Some(worst) = incidents.iter().copied().map(tone).min() else { return super::nothing() };
     let items = incidents.iter().map(|incident| {
@@ -52,20 +52,20 @@ pub fn list(caller: &Caller, all: &[Incident], is_relevant: &dyn Fn(&Incident) -
 }
 
 /// Renders the object's name. It links only to a page that this version has.
-pub fn name(incident: &Incident) -> Markup {
+pub fn name(incident: &Incident) -> Html {
     match Page::parse(&incident.page).filter(|page| *page != Page::Overview) {
         Some(page) => super::link(&page, &incident.name),
         None => html! { strong { (incident.name) } },
     }
 }
 
-fn restore_button(caller: &Caller, part: &Incident) -> Markup {
+fn restore_button(caller: &Caller, part: &Incident) -> Html {
     let restore = Action::new(Kind::RestoreVolume, &part.name).with_value(&part.restore_from);
     html! { @if !part.restore_from.is_empty() && caller.may_change(&part.stack) { div.buttons { (restore.button()) } } }
 }
 
 /// Renders the cause and the effects, each with its buttons. Only a current incident has next steps.
-pub fn explanation(incident: &Incident, is_current: bool, buttons: &dyn Fn(&Incident) -> Markup) -> Markup {
+pub fn explanation(incident: &Incident, is_current: bool, buttons: &dyn Fn(&Incident) -> Html) -> Html {
     let next_step = |line: &str| html! { @if is_current && !line.is_empty() { (command(line)) } };
     let effects = incident.effects.iter().map(|effect| {
         html! {
@@ -86,7 +86,7 @@ pub fn explanation(incident: &Incident, is_current: bool, buttons: &dyn Fn(&Inci
     }
 }
 
-fn collapsed(items: Vec<Markup>) -> Markup {
+fn collapsed(items: Vec<Html>) -> Html {
     let (first, rest) = items.split_at(items.len().min(SHOWN));
     html! {
         ul { @for item in first { (item) } }
@@ -105,7 +105,7 @@ mod tests {
         let view = list(&Caller::new(None), &[node, incident("service", "web")], &|part| {
             is_about_service(part, "db")
         });
-        assert!(view.0.contains("href=\"services/db\""));
+        assert!(view.clone().into_string().contains("href=\"services/db\""));
         assert_eq!(
             text(view),
             "1 problem w1 Critical Down shoal node ps w1 Effects db : down shoal service ps db"
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn reasons_stay_text_and_links_stay_in_the_dashboard() {
         let odd = Incident { reason: SCRIPT.into(), page: "//example.com".into(), ..incident("node", "w1") };
-        let view = list(&Caller::new(None), &[odd], &|_| true).0;
+        let view = list(&Caller::new(None), &[odd], &|_| true).into_string();
         assert!(!view.contains("<script") && !view.contains("href"), "{view}");
     }
 
@@ -132,7 +132,7 @@ mod tests {
         let is_offered = |stack: &str| {
             let caller = Caller { stacks: vec![stack.into()], ..Caller::new(None) };
             list(&caller, &node, &|_| true)
-                .0
+                .into_string()
                 .contains("actions/restore-volume?name=db&amp;target=db&amp;value=n1")
         };
         assert_eq!(["shop", "blog"].map(is_offered), [true, false]);

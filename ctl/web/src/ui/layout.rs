@@ -2,7 +2,7 @@
 
 use super::{empty_state, icon::Icon};
 use crate::{caller::Caller, http::assets, page::Page};
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 /// Updates leave alone the attributes that hold the user's state.
 const HTMX_CONFIG: &str = r#"{"history":false,"includeIndicatorCSS":false,"morphIgnore":["data-htmx-powered","open","aria-expanded"]}"#;
@@ -45,7 +45,7 @@ pub fn icon_of(page: &Page) -> Icon {
 }
 
 /// Renders a live page. `outage` is the reason why it has no data.
-pub fn document(base: &str, page: &Page, app: Markup, outage: Option<&str>) -> Markup {
+pub fn document(base: &str, page: &Page, app: Html, outage: Option<&str>) -> Html {
     let head = html! {
         base href=(base);
         meta name="htmx-config" content=(HTMX_CONFIG);
@@ -69,7 +69,7 @@ pub fn document(base: &str, page: &Page, app: Markup, outage: Option<&str>) -> M
 }
 
 /// Renders the sidebar and a page's content.
-pub fn app(page: &Page, caller: Option<&Caller>, content: Markup) -> Markup {
+pub fn app(page: &Page, caller: Option<&Caller>, content: Html) -> Html {
     let section = page.section();
     let is_offered = |entry: &Page| caller.is_none_or(|caller| caller.may_open(entry));
     html! {
@@ -97,14 +97,14 @@ pub fn app(page: &Page, caller: Option<&Caller>, content: Markup) -> Markup {
 }
 
 /// Renders the content of a page that cannot be shown.
-pub fn placeholder(page: &Page, title: &str, reason: &str) -> Markup {
+pub fn placeholder(page: &Page, title: &str, reason: &str) -> Html {
     html! {
         header.heading { h1 { (page.title()) } }
         (empty_state(Icon::Warning, title, html! { p { (reason) } }))
     }
 }
 
-pub fn without_data(page: &Page) -> Markup {
+pub fn without_data(page: &Page) -> Html {
     app(
         page,
         None,
@@ -112,24 +112,24 @@ pub fn without_data(page: &Page) -> Markup {
     )
 }
 
-pub fn not_found(base: &str) -> Markup {
+pub fn not_found(base: &str) -> Html {
     standalone("Page not found", html! { a.button href=(base) { "Go to the overview" } })
 }
 
 /// Renders a page without a sidebar or updates.
-pub fn standalone(title: &str, content: Markup) -> Markup {
+pub fn standalone(title: &str, content: Html) -> Html {
     skeleton(
         title,
-        Markup::default(),
+        Html::default(),
         html! { body { main.card.standalone { (logo()) h1 { (title) } (content) } } },
     )
 }
 
-fn logo() -> Markup {
+fn logo() -> Html {
     html! { img.logo src=(assets::url("logo.svg")) alt=""; }
 }
 
-fn skeleton(title: &str, head: Markup, body: Markup) -> Markup {
+fn skeleton(title: &str, head: Html, body: Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {

@@ -1,20 +1,20 @@
 //! Tables, and lists that the URL filters (`q`) and pages (`page`).
 
 use super::{Context, command, empty_state, icon::Icon, layout};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const PAGE_ROWS: usize = 50;
 /// The title of a column of buttons, which only screen readers get.
 pub const ACTIONS: &str = "Actions";
 
 /// A row with its key, which is unique on the page. The key keeps the focus on its object when rows move.
-pub struct Row<const N: usize>(pub String, pub [Markup; N]);
+pub struct Row<const N: usize>(pub String, pub [Html; N]);
 
-pub fn table<const N: usize>(columns: [&str; N], rows: impl Iterator<Item = Row<N>>) -> Markup {
+pub fn table<const N: usize>(columns: [&str; N], rows: impl Iterator<Item = Row<N>>) -> Html {
     render_table(&columns, rows.map(|Row(key, cells)| render_row(&columns, &key, &cells)).collect())
 }
 
-fn render_table(columns: &[&str], rows: Vec<Markup>) -> Markup {
+fn render_table(columns: &[&str], rows: Vec<Html>) -> Html {
     html! {
         div.card.table { table {
             thead { tr { @for title in columns { th scope="col" { span.unseen[*title == ACTIONS] { (title) } } } } }
@@ -23,7 +23,7 @@ fn render_table(columns: &[&str], rows: Vec<Markup>) -> Markup {
     }
 }
 
-fn render_row(columns: &[&str], key: &str, cells: &[Markup]) -> Markup {
+fn render_row(columns: &[&str], key: &str, cells: &[Html]) -> Html {
     html! {
         tr id={ "row-" (key) } {
             @for (title, cell) in columns.iter().zip(cells) { td data-label=(title) { div { (cell) } } }
@@ -48,7 +48,7 @@ impl<const N: usize> List<'_, N> {
         items: &[T],
         keywords: impl Fn(&T) -> String,
         row: impl Fn(&T) -> Row<N>,
-    ) -> Markup {
+    ) -> Html {
         if items.is_empty() {
             let hint = html! { p { (self.hint.0) } (command(self.hint.1)) };
             return empty_state(layout::icon_of(&cx.page), &format!("No {}", self.noun), hint);
@@ -64,7 +64,7 @@ impl<const N: usize> List<'_, N> {
     }
 }
 
-fn frame(cx: &Context, noun: &str, page: usize, total: usize, table: Markup) -> Markup {
+fn frame(cx: &Context, noun: &str, page: usize, total: usize, table: Html) -> Html {
     let url = |page: usize| cx.params.clone().with("page", page).url(&cx.page.url());
     let last_row = total.min(page * PAGE_ROWS);
     html! {
@@ -88,7 +88,7 @@ fn frame(cx: &Context, noun: &str, page: usize, total: usize, table: Markup) -> 
     }
 }
 
-pub fn filter_box(cx: &Context, noun: &str) -> Markup {
+pub fn filter_box(cx: &Context, noun: &str) -> Html {
     html! {
         div.filter role="search" {
             (Icon::Search)
@@ -105,7 +105,7 @@ mod tests {
     use crate::fixtures::{context, text};
     use proto::wire::Level;
 
-    fn numbers(count: u32, query: &str) -> Markup {
+    fn numbers(count: u32, query: &str) -> Html {
         let list = List { noun: "numbers", columns: ["N"], hint: ("Add one:", "shoal add") };
         let items: Vec<u32> = (1..=count).collect();
         list.view(
@@ -120,7 +120,7 @@ mod tests {
     fn the_url_selects_the_rows() {
         assert_eq!(text(numbers(52, "page=9")), "/ 51–52 of 52 Previous Next N 51 52");
         assert_eq!(text(numbers(52, "q=N5+2")), "/ 1 total N 52");
-        assert!(numbers(52, "q=n").0.contains("services?page=2&amp;q=n"));
+        assert!(numbers(52, "q=n").into_string().contains("services?page=2&amp;q=n"));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::{format::sentence, icon::Icon, incident};
 use crate::objects;
 use docker_core::{node::pressure, words};
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{
     Availability, Incident, JobStatus, Node, NodeState, RolloutState, Service, SiteCertificate, Task,
     TaskState, site_certificate::State,
@@ -40,7 +40,7 @@ impl Tone {
         }
     }
 
-    pub fn badge(self, word: &str) -> Markup {
+    pub fn badge(self, word: &str) -> Html {
         html! { span class={ "badge " (self.class()) } { (self.icon()) (sentence(word)) } }
     }
 }
@@ -50,7 +50,7 @@ impl Tone {
 pub struct Health(pub Tone, pub &'static str);
 
 impl Health {
-    pub fn badge(self) -> Markup {
+    pub fn badge(self) -> Html {
         self.0.badge(self.1)
     }
 }

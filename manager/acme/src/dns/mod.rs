@@ -30,6 +30,9 @@ pub enum DnsError {
     /// A name or a message is invalid.
     #[error("invalid DNS name or message: {0}")]
     Protocol(#[from] hickory_proto::ProtoError),
+    /// The value of a record is too long.
+    #[error("invalid DNS record: {0}")]
+    Record(#[from] hickory_proto::serialize::txt::ParseError),
     /// The server or the API has responded with an error.
     #[error("{0}")]
     Rejected(String),

@@ -54,7 +54,7 @@ impl Rfc2136 {
         for (values, class, ttl) in [(added, DNSClass::IN, TTL), (removed, DNSClass::NONE, 0)] {
             for value in values {
                 let data = match value {
-                    Value::Txt(text) => RData::TXT(TXT::new(vec![text.clone()])),
+                    Value::Txt(text) => RData::TXT(TXT::try_from(text.clone())?),
                     Value::Address(address) => RData::from(*address),
                 };
                 let mut record = Record::from_rdata(owner.clone(), ttl, data);

@@ -46,5 +46,5 @@ fn cluster_id(state: &State) -> String {
 /// Derives an ID from the state's version, so that managers that report a lost quorum from the same state agree on it.
 fn derive_id(state: &State, what: &str) -> String {
     let digest = Sha256::digest(format!("{} {} {what}", cluster_id(state), state.version()));
-    format!("{digest:x}")[..12].to_owned()
+    hex::encode(&digest[..6])
 }

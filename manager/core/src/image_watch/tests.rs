@@ -46,7 +46,7 @@ impl Registry {
         let digest = self.digest.as_ref().ok_or("no answer")?;
         let found =
             FoundImage { reference: format!("{}@{digest}", request.question.image), platforms: Vec::new() };
-        let newest = Some(found).filter(|_| request.known.as_ref() != Some(digest));
+        let newest = (request.known.as_ref() != Some(digest)).then_some(found);
         Ok(Look { newest, present: None })
     }
 

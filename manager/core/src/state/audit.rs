@@ -58,7 +58,7 @@ impl AuditRecord {
             hash.update(":");
             hash.update(text);
         }
-        let digest = format!("{:x}", hash.finalize());
+        let digest = hex::encode(hash.finalize());
         Self { number, deed: deed.clone(), digest }
     }
 

@@ -139,7 +139,7 @@ impl Prometheus {
 fn client() -> reqwest::Result<Client> {
     if rustls::crypto::CryptoProvider::get_default().is_none() {
         // Fails only if another thread was faster, which is just as well.
-        drop(rustls::crypto::ring::default_provider().install_default());
+        drop(std::sync::Arc::unwrap_or_clone(proto::tls::provider()).install_default());
     }
     let proxy = Proxy::custom(|url| {
         ProxyConfig::of_process().proxy_for(url.scheme(), url.host_str()?, url.port_or_known_default()?)

@@ -1,4 +1,4 @@
-//! The blob section of a backup with images , and streaming reads of backups of any format.
+//! The blob section of a backup with images, and streaming reads of backups of any format.
 //!
 //! The section has every blob of the state's catalog, ordered by digest. Each is split into chunks of up to 64 KiB, and all
 //! chunks form one STREAM with a nonce of its own. The state gives the digests and sizes, so the section needs no framing and no
@@ -8,14 +8,8 @@ use super::{
     BackupError, BackupKey, Header,
     file::{BlobSection, HEADER_BYTES_MAX, NONCE, PIECE, TAG, open, seal_with},
 };
-use chacha20poly1305::{
-    KeyInit, XChaCha20Poly1305,
-    aead::{
-        Payload,
-        generic_array::GenericArray,
-        stream::{DecryptorBE32, EncryptorBE32},
-    },
-};
+use aead_stream::{DecryptorBE32, EncryptorBE32};
+use chacha20poly1305::{KeyInit, XChaCha20Poly1305, aead::Payload};
 use manager_core::state::{State, records::catalog::Catalog};
 use proto::{
     content_digest::{ContentDigest, Hasher},
@@ -48,10 +42,7 @@ impl BlobWriter {
         let start = seal_with(state, key, created_at, section)?;
         let header = start[..Header::read(&start)?.1].to_vec();
         let cipher = XChaCha20Poly1305::new(&key.cipher_key().into());
-        Ok((
-            start,
-            Self { stream: EncryptorBE32::from_aead(cipher, GenericArray::from_slice(&nonce)), header },
-        ))
+        Ok((start, Self { stream: EncryptorBE32::from_aead(cipher, &nonce.into()), header }))
     }
 
     /// Encrypts the next blob of the catalog. If the content does not match the digest, its last chunk is withheld.
@@ -130,7 +121,7 @@ pub fn read_state<R: Read>(file: R, key: &BackupKey) -> Result<(Header, State, B
     })?;
     let stream = header.blobs.as_ref().map(|section| {
         let cipher = XChaCha20Poly1305::new(&key.cipher_key().into());
-        DecryptorBE32::from_aead(cipher, GenericArray::from_slice(&section.nonce))
+        DecryptorBE32::from_aead(cipher, &section.nonce.into())
     });
     let (catalog, offset) = (state.catalog().clone(), start.len() as u64);
     let rest =

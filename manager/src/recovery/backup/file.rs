@@ -11,14 +11,8 @@
 //! can be left out, cut off or put elsewhere. Each is bound to the header too.
 
 use super::BackupKey;
-use chacha20poly1305::{
-    KeyInit, XChaCha20Poly1305,
-    aead::{
-        Payload,
-        generic_array::GenericArray,
-        stream::{DecryptorBE32, EncryptorBE32},
-    },
-};
+use aead_stream::{DecryptorBE32, EncryptorBE32};
+use chacha20poly1305::{KeyInit, XChaCha20Poly1305, aead::Payload};
 use manager_core::state::{State, StateSnapshot, StateSnapshotError};
 use proto::{
     feature_level::FEATURE_LEVEL,
@@ -164,7 +158,7 @@ pub(super) fn seal_with(
     file.push(b'\n');
     let aad = file.clone();
     let cipher = XChaCha20Poly1305::new(&key.cipher_key().into());
-    let mut sealer = EncryptorBE32::from_aead(cipher, GenericArray::from_slice(&nonce));
+    let mut sealer = EncryptorBE32::from_aead(cipher, &nonce.into());
     const LIMIT: &str = "there are fewer than 2^32 pieces";
     let last = (image.len().saturating_sub(1)) / PIECE * PIECE;
     for piece in image[..last].chunks(PIECE) {
@@ -229,7 +223,7 @@ pub fn open(file: &[u8], key: &BackupKey) -> Result<(Header, State), BackupError
         return Err(BackupError::Damaged(needed));
     }
     let cipher = XChaCha20Poly1305::new(&key.cipher_key().into());
-    let mut opener = DecryptorBE32::from_aead(cipher, GenericArray::from_slice(&header.nonce));
+    let mut opener = DecryptorBE32::from_aead(cipher, &header.nonce.into());
     let mut image = Vec::with_capacity(sealed.len());
     let last = (sealed.len() - 1) / (PIECE + TAG) * (PIECE + TAG);
     for (place, msg) in (begin..).step_by(PIECE + TAG).zip(sealed[..last].chunks(PIECE + TAG)) {

@@ -57,7 +57,7 @@ impl Disk for Failing {
     }
 
     fn batch(&self, ops: Vec<Op>) -> Result<(), DiskError> {
-        let spent = self.left.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1)).is_err();
+        let spent = self.left.try_update(SeqCst, SeqCst, |left| left.checked_sub(1)).is_err();
         self.disk.set_full(spent);
         let before = parts(&self.disk);
         self.disk.batch(ops)?;

@@ -3,7 +3,7 @@
 use super::super::Timestamp;
 use croner::{CivilDate, CivilDateTime, CivilTime, CronDateTime, CronError, Resolution, Weekday};
 use jiff::{
-    SignedDuration, Zoned, civil,
+    SignedDuration, ZonedDateTime, civil,
     tz::{AmbiguousOffset, TimeZone, TimeZoneDatabase},
 };
 use serde::{Deserialize, Serialize};
@@ -26,7 +26,7 @@ impl ZoneName {
     pub(super) fn at(&self, Timestamp(millis): Timestamp) -> Option<Clock> {
         let zone = ZONES.get(&self.0).unwrap_or(TimeZone::UTC);
         let second = jiff::Timestamp::from_second(millis.div_euclid(1000)).ok()?;
-        Some(Clock(second.to_zoned(zone)))
+        Some(Clock(second.to_zoned_datetime(zone)))
     }
 }
 
@@ -55,7 +55,7 @@ impl fmt::Display for ZoneName {
 
 /// What the clocks of a zone show at some time, to the second.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Clock(Zoned);
+pub(super) struct Clock(ZonedDateTime);
 
 impl Clock {
     /// The seconds since 1970.
@@ -90,8 +90,10 @@ impl CronDateTime for Clock {
         let (month, day) = (part(shown.month())?, part(shown.day())?);
         let (hour, minute, second) = (part(shown.hour())?, part(shown.minute())?, part(shown.second())?);
         let shown = civil::DateTime::new(year, month, day, hour, minute, second, 0);
-        let meant = self.0.time_zone().to_ambiguous_zoned(shown.map_err(|_| CronError::InvalidDate)?);
-        let clock = |zoned: Result<Zoned, jiff::Error>| zoned.map(Clock).map_err(|_| CronError::InvalidTime);
+        let meant =
+            self.0.time_zone().to_ambiguous_zoned_datetime(shown.map_err(|_| CronError::InvalidDate)?);
+        let clock =
+            |zoned: Result<ZonedDateTime, jiff::Error>| zoned.map(Clock).map_err(|_| CronError::InvalidTime);
         Ok(match meant.offset() {
             AmbiguousOffset::Unambiguous { .. } => Resolution::Single(clock(meant.unambiguous())?),
             AmbiguousOffset::Fold { .. } => {

@@ -13,7 +13,7 @@ pub use error::SealError;
 use std::ops::ControlFlow;
 
 use chacha20poly1305::{
-    XChaCha20Poly1305, XNonce,
+    XChaCha20Poly1305,
     aead::{Aead, Payload},
 };
 
@@ -111,14 +111,14 @@ impl<D: Disk> Disk for Sealed<D> {
 fn seal(cipher: &XChaCha20Poly1305, place: &[u8], value: &[u8]) -> Result<Vec<u8>, getrandom::Error> {
     let mut nonce = [0; NONCE_BYTES];
     getrandom::fill(&mut nonce)?;
-    let cipher_text = cipher.encrypt(XNonce::from_slice(&nonce), Payload { msg: value, aad: place });
+    let cipher_text = cipher.encrypt(&nonce.into(), Payload { msg: value, aad: place });
     Ok([&nonce[..], &cipher_text.expect("64 MiB are less than the cipher's limit")].concat())
 }
 
 /// Reads a sealed value; `None` if it is of another key or place, or damaged.
 fn unseal(cipher: &XChaCha20Poly1305, place: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
-    let (nonce, cipher_text) = sealed.split_at_checked(NONCE_BYTES)?;
-    cipher.decrypt(XNonce::from_slice(nonce), Payload { msg: cipher_text, aad: place }).ok()
+    let (nonce, cipher_text) = sealed.split_first_chunk::<NONCE_BYTES>()?;
+    cipher.decrypt(nonce.into(), Payload { msg: cipher_text, aad: place }).ok()
 }
 
 /// Names a value's place unambiguously: no table's name has a NUL.

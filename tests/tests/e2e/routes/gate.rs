@@ -5,7 +5,6 @@ use anyhow::{Result, ensure};
 use nix::sys::socket::{Shutdown, shutdown};
 use rustls::{
     ServerConfig, ServerConnection, StreamOwned,
-    crypto::ring::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 use std::{
@@ -56,7 +55,7 @@ impl Gate {
         connect: impl Fn() -> Result<TlsStream> + Send + 'static,
     ) -> Result<Self> {
         let chain = vec![CertificateDer::from_pem_slice(leaf.cert_pem.as_bytes())?];
-        let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        let config = ServerConfig::builder_with_provider(proto::tls::provider())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_single_cert(chain, PrivateKeyDer::from_pem_slice(leaf.key_pem.as_bytes())?)?;

@@ -3,14 +3,13 @@
 use super::MAX_BYTES;
 use proto::error_chain::Chain;
 use reqwest::{Client, header::LAST_MODIFIED};
-use rustls::{ClientConfig, crypto::ring};
+use rustls::ClientConfig;
 use sha2::{Digest, Sha256};
 use std::{
     fs::File,
     io::{self, Write},
     os::unix::fs::OpenOptionsExt,
     path::Path,
-    sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -58,7 +57,7 @@ async fn store(url: &str, path: &Path) -> Result<String, String> {
 }
 
 fn client() -> Result<Client, String> {
-    let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let tls = ClientConfig::builder_with_provider(proto::tls::provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
         .with_root_certificates(proto::tls::system_roots())

@@ -16,6 +16,7 @@ use build_core::{
     select::{Selection, select, select_exact},
     tree::{Entry, FileDigest, Tree},
 };
+use digest_io::IoWrapper;
 use proto::{blocking, wire::named_build_context::Remote};
 use sha2::{Digest, Sha256};
 use std::{
@@ -251,9 +252,9 @@ fn hash_files(
         if cancel.is_cancelled() {
             return Err(BuildError::Canceled);
         }
-        let mut hasher = Sha256::new();
+        let mut hasher = IoWrapper(Sha256::new());
         tree.open(entry).and_then(|mut file| io::copy(&mut file, &mut hasher)).map_err(BuildError::other)?;
-        Ok(hasher.finalize().into())
+        Ok(hasher.0.finalize().into())
     };
     selection.files().map(hash).collect()
 }

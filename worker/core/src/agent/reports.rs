@@ -128,7 +128,7 @@ impl Reports {
         let newest = |&task: &TaskId| Some((task, status(task)?));
         let report =
             Report { sequence: sent.sequence, tasks: sent.tasks.iter().filter_map(newest).collect() };
-        self.unacked = Some(sent).filter(|_| !report.tasks.is_empty());
+        self.unacked = (!report.tasks.is_empty()).then_some(sent);
         self.unacked.is_some().then_some(report)
     }
 

@@ -12,7 +12,7 @@ pub(super) fn read(text: &str) -> Result<Value, CdiError> {
     let mut reader = Reader { parser: Parser::new_from_str(text), line: 1 };
     loop {
         match reader.next()? {
-            Event::StreamStart | Event::DocumentStart(..) => {}
+            Event::StreamStart { .. } | Event::DocumentStart { .. } => {}
             event => return reader.value(event, 0),
         }
     }
@@ -47,23 +47,25 @@ impl<'a> Reader<'a> {
             return Err(self.wrong(format!("nesting exceeds the limit of {DEPTH_MAX} levels")));
         }
         match event {
-            Event::Scalar(text, ScalarStyle::Plain, _, None) => Ok(plain(&text)),
-            Event::Scalar(text, ..) => Ok(Value::String(text.into_owned())),
-            Event::SequenceStart(..) => {
+            Event::Scalar { value: text, style: ScalarStyle::Plain { .. }, tag: None, .. } => {
+                Ok(plain(&text))
+            }
+            Event::Scalar { value: text, .. } => Ok(Value::String(text.into_owned())),
+            Event::SequenceStart { .. } => {
                 let mut list = Vec::new();
                 loop {
                     match self.next()? {
-                        Event::SequenceEnd => return Ok(Value::Array(list)),
+                        Event::SequenceEnd { .. } => return Ok(Value::Array(list)),
                         event => list.push(self.value(event, depth + 1)?),
                     }
                 }
             }
-            Event::MappingStart(..) => {
+            Event::MappingStart { .. } => {
                 let mut map = Map::new();
                 loop {
                     let key = match self.next()? {
-                        Event::MappingEnd => return Ok(Value::Object(map)),
-                        Event::Scalar(text, ..) => text.into_owned(),
+                        Event::MappingEnd { .. } => return Ok(Value::Object(map)),
+                        Event::Scalar { value: text, .. } => text.into_owned(),
                         _ => return Err(self.wrong("a key must be a string")),
                     };
                     if map.contains_key(&key) {
@@ -74,7 +76,7 @@ impl<'a> Reader<'a> {
                     map.insert(key, value);
                 }
             }
-            Event::Alias(_) => Err(self.wrong("aliases are not supported: expand them")),
+            Event::Alias { .. } => Err(self.wrong("aliases are not supported: expand them")),
             _ => Err(self.wrong("a value is missing")),
         }
     }

@@ -224,7 +224,7 @@ pub fn build(input: &SpecInput) -> Result<Spec, SpecError> {
         .linux(linux);
     let mut spec = built(spec.build());
     // It can only be set where it is the container's own.
-    spec.set_hostname(Some(hostname).filter(|_| !confinement.host_uts));
+    spec.set_hostname((!confinement.host_uts).then_some(hostname));
     if let Some(linux) = spec.linux_mut() {
         let settings = settings(input);
         linux.set_sysctl((!settings.is_empty()).then(|| settings.into_iter().collect()));

@@ -138,12 +138,11 @@ async fn hsts_is_sent_only_over_https() {
 async fn a_task_with_a_self_signed_certificate_is_reached_over_https() {
     let generated = rcgen::generate_simple_self_signed(vec!["console".to_owned()]).unwrap();
     let key = PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into());
-    let config =
-        rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(vec![generated.cert.der().clone()], key);
+    let config = rustls::ServerConfig::builder_with_provider(proto::tls::provider())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![generated.cert.der().clone()], key);
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap()));
     let (route, backend) = raw_task(move |socket| {
         let accepting = acceptor.accept(socket);

@@ -114,7 +114,7 @@ fn describe(root: &Path) -> Vec<String> {
     for path in paths(root) {
         let (name, stat) = (path.strip_prefix(root).unwrap(), fs::symlink_metadata(&path).unwrap());
         let first = inodes.entry(stat.ino()).or_insert_with(|| name.to_owned());
-        let content = stat.is_file().then(|| format!("{:x}", Sha256::digest(fs::read(&path).unwrap())));
+        let content = stat.is_file().then(|| hex::encode(Sha256::digest(fs::read(&path).unwrap())));
         let metadata = (stat.mode(), stat.uid(), stat.gid(), stat.rdev(), stat.modified().unwrap());
         let (target, xattr) = (fs::read_link(&path).ok(), xattr::get(&path, "trusted.a").ok().flatten());
         lines.push(format!("{:?}", (name, first, metadata, content, target, xattr)));

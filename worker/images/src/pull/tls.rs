@@ -32,7 +32,7 @@ pub(crate) fn system_certificates() -> Vec<CertificateDer<'static>> {
 
 /// Builds the settings for connections to one host.
 pub(crate) fn client_config(trust: Trust, clients: Arc<ClientCertificates>) -> Result<ClientConfig, Error> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = proto::tls::provider();
     let verifier: Arc<dyn ServerCertVerifier> = match trust {
         Trust::Any => Arc::new(proto::tls::AnyCertificate),
         Trust::Only(trusted) => {

@@ -25,7 +25,7 @@ fn inflict(damage: &[(sample::Index, u8)], bytes: &mut [u8]) {
 }
 
 fn mend(archive: &mut [u8]) {
-    for block in archive.chunks_exact_mut(BLOCK).filter(|block| block[257..262] == *b"ustar") {
+    for block in archive.as_chunks_mut::<BLOCK>().0.iter_mut().filter(|block| block[257..262] == *b"ustar") {
         let mut header = Header::new_old();
         header.as_mut_bytes().copy_from_slice(block);
         header.set_cksum();

@@ -7,7 +7,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     date_time_ymd,
 };
-use rustls::crypto::ring::{default_provider, sign::any_supported_type};
+use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -54,7 +54,7 @@ impl Identity {
         versions: &[&'static SupportedProtocolVersion],
         client_ca: Option<&Self>,
     ) -> Server {
-        let provider = Arc::new(default_provider());
+        let provider = proto::tls::provider();
         let verifier = client_ca.map_or_else(WebPkiClientVerifier::no_client_auth, |ca| {
             let mut roots = RootCertStore::empty();
             roots.add(ca.certificate.der().clone()).unwrap();

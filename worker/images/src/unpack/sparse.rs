@@ -104,7 +104,7 @@ impl InlineMap {
 
 /// Appends the entries of an old GNU map: pairs of numeric fields, up to the first empty one.
 pub(super) fn read_gnu_entries(entries: &[u8], numbers: &mut Vec<u64>) -> Result<(), &'static str> {
-    for entry in entries.chunks_exact(2 * FIELD).take_while(|entry| entry[0] != 0) {
+    for entry in entries.as_chunks::<{ 2 * FIELD }>().0.iter().take_while(|entry| entry[0] != 0) {
         numbers.extend([number::<u64>(&entry[..FIELD])?, number::<u64>(&entry[FIELD..])?]);
     }
     Ok(())

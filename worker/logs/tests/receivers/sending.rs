@@ -3,7 +3,7 @@
 use crate::support::{Container, soon, until};
 use flate2::read::GzDecoder;
 use proto::model::log::{LogConfig, LogDriver};
-use rustls::{ServerConfig, crypto::ring, pki_types::PrivateKeyDer};
+use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use serde::Deserialize;
 use std::{collections::BTreeMap, fs, io::Read, sync::Arc};
 use tokio::{
@@ -126,7 +126,7 @@ async fn tls_is_spoken_with_a_server_of_the_right_authority() {
     let ca = folder.path().join("ca.pem");
     fs::write(&ca, own.cert.pem()).unwrap();
     let key = PrivateKeyDer::try_from(own.signing_key.serialize_der()).unwrap();
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let config = ServerConfig::builder_with_provider(proto::tls::provider());
     let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let config = config.with_single_cert(vec![own.cert.der().clone()], key).unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(config));

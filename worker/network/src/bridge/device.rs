@@ -36,7 +36,7 @@ impl Network {
         let (links, name) = (&self.host_links, bridge.name.as_str());
         if self.own_bridge(name).await?.is_none() {
             let message =
-                LinkBridge::new(name).address(bridge.mac().0.to_vec()).link_group(LINK_GROUP).build();
+                LinkBridge::new(name).up().address(bridge.mac().0.to_vec()).link_group(LINK_GROUP).build();
             links.add(name, message, "bridge", "CONFIG_BRIDGE").await?;
         }
         let link = links.expect(name).await?;

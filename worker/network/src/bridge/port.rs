@@ -25,8 +25,8 @@ impl Network {
         let inside = Links::of(&Namespace::open(&attachment.netns)?).await?;
         let Some(link) = inside.find("eth0").await? else { return Ok(()) };
         let changed = match is_wanted {
-            true => inside.handle.link().property_add(link.index).alt_ifname(&["eth1"]).execute().await,
-            false => inside.handle.link().property_del(link.index).alt_ifname(&["eth1"]).execute().await,
+            true => inside.handle.link().property_add_altname(link.index, ["eth1"]).execute().await,
+            false => inside.handle.link().property_del_altname(link.index, ["eth1"]).execute().await,
         };
         if let Err(error) = changed {
             // Another interface has the name, or the kernel is older than 5.5.

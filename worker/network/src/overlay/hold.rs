@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::io;
 
 use netlink_packet_core::NLM_F_ACK;
-use netlink_sys::protocols::NETLINK_NETFILTER;
 use netlink_sys::{AsyncSocket, AsyncSocketExt, SocketAddr, TokioSocket};
 use nix::errno::Errno;
+use nix::libc::NETLINK_NETFILTER;
 use proto::{error_chain::full_chain, model::ServiceId};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -138,9 +138,9 @@ impl Holding {
 
 /// Opens a socket in the namespace of the calling thread that is told of held packets.
 fn open() -> io::Result<TokioSocket> {
-    let mut socket = TokioSocket::new(NETLINK_NETFILTER)?;
+    let socket = TokioSocket::new(NETLINK_NETFILTER)?;
     let kernel = SocketAddr::new(0, 0);
-    socket.socket_mut().bind(&kernel)?;
+    socket.socket_ref().bind(&kernel)?;
     let bind = request((CONFIG, NLM_F_ACK, 0), (0, GROUP), &attribute(COMMAND, &[BIND]));
     socket.socket_ref().send_to(&bind, &kernel, 0)?;
     loop {
@@ -153,12 +153,11 @@ fn open() -> io::Result<TokioSocket> {
 }
 
 async fn listen(socket: TokioSocket, hold: watch::Receiver<Option<Hold>>, awaited: Awaited) {
-    let mut buffer = Vec::with_capacity(BUFFER);
+    let mut buffer = vec![0; BUFFER];
     loop {
-        buffer.clear();
         match socket.recv(&mut buffer).await {
-            Ok(()) => {
-                let services = callees(&buffer, hold.borrow().as_ref());
+            Ok(length) => {
+                let services = callees(&buffer[..length], hold.borrow().as_ref());
                 if !services.is_empty() {
                     awaited.send_modify(|known| known.extend(services));
                 }

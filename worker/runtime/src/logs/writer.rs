@@ -45,7 +45,7 @@ impl LogWriter {
         let file = new_file(&folder, number)?;
         let written = file.metadata()?.len();
         // A power failure may have cut the last line short.
-        let mut last = [b'\n'];
+        let mut last = *b"\n";
         if written > 0 {
             file.read_exact_at(&mut last, written - 1)?;
         }

@@ -60,7 +60,8 @@ pub(super) struct Beginning<'a> {
 impl Beginning<'_> {
     /// Says the program's process, which is a child of this one; or why it does not run, in words for the user.
     pub fn begin(self) -> Result<Pid, StartFailure> {
-        Validator::validate_spec(&self.spec).map_err(|error| compact_chain(&error))?;
+        let is_rootless = false;
+        Validator::validate_spec(&self.spec, is_rootless).map_err(|error| compact_chain(&error))?;
         let is_first = self.rootfs.is_some();
         let (channels, mut shims) = channels::make()?;
         let mut hooks = if is_first { Hooks::take(&self.spec)? } else { None };

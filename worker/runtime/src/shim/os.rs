@@ -286,7 +286,7 @@ pub(super) fn close_stdin() -> Result<(), Errno> {
 /// Has the kernel filter this process's system calls from now on, and gives back the capability that was lent for it.
 pub(super) fn filter_calls(program: &[u8]) -> Result<(), Errno> {
     let lent = lent_capability().map_err(|errno| Errno::from_raw(errno.raw_os_error()))?;
-    let instructions: Vec<libc::sock_filter> = program.chunks_exact(8).map(instruction).collect();
+    let instructions: Vec<libc::sock_filter> = program.as_chunks().0.iter().map(instruction).collect();
     let program = libc::sock_fprog {
         len: u16::try_from(instructions.len()).map_err(|_| Errno::E2BIG)?,
         filter: instructions.as_ptr().cast_mut(),
@@ -304,7 +304,7 @@ pub(super) fn filter_calls(program: &[u8]) -> Result<(), Errno> {
 }
 
 /// An instruction as libseccomp writes it: the kernel's own structure.
-fn instruction(bytes: &[u8]) -> libc::sock_filter {
+fn instruction(bytes: &[u8; 8]) -> libc::sock_filter {
     libc::sock_filter {
         code: u16::from_ne_bytes([bytes[0], bytes[1]]),
         jt: bytes[2],

@@ -67,7 +67,7 @@ async fn a_certificate_of_anybodys_will_do() {
     let CertifiedKey { cert, signing_key } =
         generate_simple_self_signed(["shop.example".to_owned()]).unwrap();
     let key = PrivateKeyDer::Pkcs8(signing_key.serialize_der().into());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = proto::tls::provider();
     let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let config = config.with_no_client_auth().with_single_cert(vec![cert.der().clone()], key).unwrap();
     let (listener, port) = listener().await;

@@ -5,7 +5,7 @@
 
 use aes::{
     Aes128, Aes256,
-    cipher::{BlockEncrypt, KeyInit, KeyIvInit, StreamCipher},
+    cipher::{BlockCipherEncrypt, KeyInit, KeyIvInit, StreamCipher},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use http::{
@@ -57,7 +57,7 @@ pub(super) async fn create(url: &str, password: &str) -> io::Result<()> {
 
 fn key_file(master: &Key, password: &str) -> io::Result<Vec<u8>> {
     let (salt, mut derived): ([u8; 64], Key) = (random()?, [0; 64]);
-    let cost = scrypt::Params::new(1, 1, 1, derived.len()).expect("these are the minimal parameters");
+    let cost = scrypt::Params::new(1, 1, 1).expect("these are the minimal parameters");
     scrypt::scrypt(password.as_bytes(), &salt, &cost, &mut derived).expect("the output is not empty");
     let [encrypt, k, r] = [&master[..32], &master[32..48], &master[48..]].map(|it| STANDARD.encode(it));
     let data = seal(&derived, json!({"mac": {"k": k, "r": r}, "encrypt": encrypt}).to_string())?;
@@ -81,11 +81,12 @@ fn config(master: &Key, password: &str) -> io::Result<Vec<u8>> {
 /// Returns the nonce, the ciphertext and its MAC.
 fn seal(key: &Key, plaintext: String) -> io::Result<Vec<u8>> {
     let (nonce, mut data) = (random::<16>()?, plaintext.into_bytes());
-    ctr::Ctr128BE::<Aes256>::new(key[..32].into(), &nonce.into()).apply_keystream(&mut data);
+    const SIZE: &str = "each part of the key has the size that its cipher takes";
+    ctr::Ctr128BE::<Aes256>::new_from_slices(&key[..32], &nonce).expect(SIZE).apply_keystream(&mut data);
     let mut pad = nonce.into();
-    Aes128::new(key[32..48].into()).encrypt_block(&mut pad);
+    Aes128::new_from_slice(&key[32..48]).expect(SIZE).encrypt_block(&mut pad);
     let mac_key = [&key[48..], &pad[..]].concat();
-    let mac = Poly1305::new(mac_key[..].into()).compute_unpadded(&data);
+    let mac = Poly1305::new_from_slice(&mac_key).expect(SIZE).compute_unpadded(&data);
     Ok([&nonce[..], &data, &mac[..]].concat())
 }
 

@@ -149,7 +149,7 @@ async fn exchange(stream: Box<dyn Stream>, call: &str, about: &Value) -> io::Res
 mod tests {
     use super::*;
     use nix::sys::socket::{Backlog, listen};
-    use rustls::{ServerConfig, ServerConnection, StreamOwned, crypto::ring, pki_types::PrivateKeyDer};
+    use rustls::{ServerConfig, ServerConnection, StreamOwned, pki_types::PrivateKeyDer};
     use std::{
         fs,
         io::{Read, Write},
@@ -194,7 +194,7 @@ mod tests {
     fn a_plugin_with_tls_is_asked_only_if_its_authority_is_the_right_one() {
         let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
         let key = PrivateKeyDer::try_from(own.signing_key.serialize_der()).unwrap();
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let config = ServerConfig::builder_with_provider(proto::tls::provider());
         let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
         let config = Arc::new(config.with_single_cert(vec![own.cert.der().clone()], key).unwrap());
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();

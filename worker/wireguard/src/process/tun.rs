@@ -9,11 +9,11 @@ use gotatun::{
     },
 };
 use netlink_packet_core::NLM_F_ACK;
-use netlink_sys::protocols::NETLINK_ROUTE;
-use rtnetlink::packet_route::{
+use netlink_packet_route::{
     RouteNetlinkMessage,
     link::{LinkAttribute, LinkMessage},
 };
+use nix::libc::NETLINK_ROUTE;
 use std::{
     io,
     os::fd::{AsRawFd, BorrowedFd},

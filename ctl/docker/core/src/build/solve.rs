@@ -240,7 +240,7 @@ fn image_graph(image: &str) -> Definition {
     let id = |id: &str| IdRequest { id: id.to_owned() };
     let source = Operation { inputs: Vec::new(), source: Some(id(&format!("docker-image://{image}"))) };
     let source = source.encode_to_vec();
-    let digest = format!("sha256:{:x}", Sha256::digest(&source));
+    let digest = format!("sha256:{}", hex::encode(Sha256::digest(&source)));
     let end = Operation { inputs: vec![id(&digest)], source: None }.encode_to_vec();
     let metadata = OperationMetadata { description: [("image".to_owned(), image.to_owned())].into() };
     Definition { operations: vec![source, end], metadata: [(digest, metadata)].into() }

@@ -33,7 +33,7 @@ impl StatusLog {
     /// Returns the status message for an event.
     pub fn update(&mut self, event: BuildEvent, now_ms: i64) -> StatusResponse {
         let now = Some(Timestamp::from_ms(now_ms));
-        let digest = format!("sha256:{:x}", Sha256::digest(format!("{} {}", self.id, event.step)));
+        let digest = format!("sha256:{}", hex::encode(Sha256::digest(format!("{} {}", self.id, event.step))));
         let mut status = StatusResponse::default();
         match event.kind {
             Some(Kind::Started(title)) => {

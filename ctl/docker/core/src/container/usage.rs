@@ -54,7 +54,7 @@ impl Top {
 fn row(process: ContainerProcess, now_ms: i64) -> [String; 8] {
     let age_ms = u64::try_from(now_ms - process.started_at).unwrap_or(0).max(1);
     let started = Timestamp::from_millisecond(process.started_at).unwrap_or(Timestamp::UNIX_EPOCH);
-    let started = started.to_zoned(TimeZone::UTC);
+    let started = started.to_zoned_datetime(TimeZone::UTC);
     let is_of_today = age_ms < 24 * 3600 * 1000;
     let seconds = process.cpu_ms / 1000;
     [

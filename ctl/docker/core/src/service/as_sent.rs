@@ -71,7 +71,7 @@ impl InspectedService {
 }
 
 fn docker_spec(stored: wire::ServiceSpec, with_defaults: bool) -> Spec {
-    let omitted = Sent::of(Some(&stored).filter(|_| !with_defaults)).omitted;
+    let omitted = Sent::of((!with_defaults).then_some(&stored)).omitted;
     let is_omitted = |pointer: &str| omitted.iter().any(|it| it == pointer);
     let default_log = wire::LogConfig::from(&LogConfig::default());
     let log = stored.task.as_ref().and_then(|task| task.log.as_ref());

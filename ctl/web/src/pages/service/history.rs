@@ -6,16 +6,16 @@ use crate::{
     objects::{image, is_job, service_name},
     ui::{self, Context, Tone, status},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{Service, ServiceHistoryRequest, ServiceRevision};
 use tonic::Status;
 
-pub async fn load(api: &Api, cx: &Context, service: &Service) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, service: &Service) -> Result<Html, Status> {
     let history = api.service_history(ServiceHistoryRequest { service: service.id.clone() }).await?;
     Ok(view(cx, service, &history.revisions))
 }
 
-fn view(cx: &Context, service: &Service, revisions: &[ServiceRevision]) -> Markup {
+fn view(cx: &Context, service: &Service, revisions: &[ServiceRevision]) -> Html {
     let roll_back = |to| Action {
         to: Some(to),
         seen: Some(service.revision),
@@ -44,7 +44,7 @@ fn view(cx: &Context, service: &Service, revisions: &[ServiceRevision]) -> Marku
 }
 
 /// Renders the fate of a revision: undone, replaced, or still rolling out. A finished rollout does not prove it good.
-fn outcome(revision: &ServiceRevision, newer: &[ServiceRevision]) -> Markup {
+fn outcome(revision: &ServiceRevision, newer: &[ServiceRevision]) -> Html {
     if newer.iter().any(|it| (1..revision.number).contains(&it.restores)) {
         return Tone::Warning.badge("Rolled back");
     }
@@ -55,7 +55,7 @@ fn outcome(revision: &ServiceRevision, newer: &[ServiceRevision]) -> Markup {
     health.filter(|health| health.0 < Tone::Good).map(status::Health::badge).unwrap_or_default()
 }
 
-fn changes(cx: &Context, before: &ServiceRevision, after: &ServiceRevision) -> Markup {
+fn changes(cx: &Context, before: &ServiceRevision, after: &ServiceRevision) -> Html {
     let specs = before.spec.as_ref().zip(after.spec.as_ref());
     let lines = specs.map(|(before, after)| cx.wording.spec_diff(before, after)).unwrap_or_default();
     html! {
@@ -89,7 +89,7 @@ mod tests {
     fn a_rollback_carries_the_revision_shown() {
         let revisions = [2, 1].map(|number| ServiceRevision { number, ..Default::default() });
         let web = Service { revision: 2, ..service("web") };
-        assert!(view(&context(Level::Operator, ""), &web, &revisions).0.contains("seen=2"));
+        assert!(view(&context(Level::Operator, ""), &web, &revisions).into_string().contains("seen=2"));
     }
 
     #[test]

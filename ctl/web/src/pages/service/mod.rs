@@ -12,17 +12,11 @@ use crate::{
     page::{Page, ServiceTab},
     ui::{self, Context, format::shell_word, status},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{GetServiceRequest, RolloutState, Service, service_spec::Mode};
 use tonic::Status;
 
-pub async fn load(
-    api: &Api,
-    cx: &Context,
-    name: &str,
-    tab: ServiceTab,
-    load: &Load,
-) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, name: &str, tab: ServiceTab, load: &Load) -> Result<Html, Status> {
     let service = api.get_service(GetServiceRequest { service: name.to_owned() }).await?;
     let body = match tab {
         ServiceTab::Overview => overview::load(api, cx, &service, load).await?,
@@ -44,7 +38,7 @@ fn may_change(cx: &Context, service: &Service) -> bool {
     cx.caller.may_change(service_stack(service)) && !service.removing && !is_edge(service.spec.as_ref())
 }
 
-fn buttons(cx: &Context, service: &Service) -> Markup {
+fn buttons(cx: &Context, service: &Service) -> Html {
     if !may_change(cx, service) {
         return ui::nothing();
     }
@@ -69,7 +63,7 @@ fn buttons(cx: &Context, service: &Service) -> Markup {
     html! { @for action in actions.iter().flatten() { (action.button()) } }
 }
 
-fn spec(service: &Service) -> Markup {
+fn spec(service: &Service) -> Html {
     let spec = docker_core::service::spec(service.spec.clone().unwrap_or_default());
     html! {
         @match serde_json::to_string_pretty(&spec) {

@@ -8,13 +8,13 @@ use crate::{
     ui::{self, Context, Tone, format::sentence, incident, status},
 };
 use docker_core::words;
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{
     ListNodesRequest, ListRoutesRequest, ListTasksRequest, RolloutStatus, Service, load_series::Kind,
 };
 use tonic::Status;
 
-pub async fn load(api: &Api, cx: &Context, service: &Service, load: &Load) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, service: &Service, load: &Load) -> Result<Html, Status> {
     let (tasks, nodes, mut listed) = tokio::try_join!(
         api.list_tasks(ListTasksRequest {
             services: vec![service.id.clone()],
@@ -42,7 +42,7 @@ pub async fn load(api: &Api, cx: &Context, service: &Service, load: &Load) -> Re
 }
 
 /// Renders a rollout, unless it was a successful update.
-fn rollout(cx: &Context, rollout: &RolloutStatus) -> Markup {
+fn rollout(cx: &Context, rollout: &RolloutStatus) -> Html {
     let status::Health(tone, word) = status::rollout(rollout.state());
     let RolloutStatus { done, total, failed, .. } = *rollout;
     let body = html! {
@@ -54,7 +54,7 @@ fn rollout(cx: &Context, rollout: &RolloutStatus) -> Markup {
     html! { @if tone != Tone::Good { div #rollout { (ui::notice(tone, body)) } } }
 }
 
-fn facts(cx: &Context, service: &Service) -> Markup {
+fn facts(cx: &Context, service: &Service) -> Html {
     let spec = service.spec.as_ref();
     let autoscaled = if service.autoscaling.is_some() { ", autoscaled" } else { "" };
     ui::facts(&[

@@ -10,7 +10,7 @@ use crate::{
         list::{List, Row},
     },
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::wire::{ExplainServiceRequest, NodeFit, Service};
 use tonic::Status;
 
@@ -20,7 +20,7 @@ const LIST: List<5> = List {
     hint: ("Check the cluster's nodes:", "shoal node ls"),
 };
 
-pub async fn load(api: &Api, cx: &Context, service: &Service) -> Result<Markup, Status> {
+pub async fn load(api: &Api, cx: &Context, service: &Service) -> Result<Html, Status> {
     let mut explained = api.explain_service(ExplainServiceRequest { service: service.id.clone() }).await?;
     explained.nodes.sort_by(|a, b| a.hostname.cmp(&b.hostname));
     let keywords = |fit: &NodeFit| format!("{} {}", fit.hostname, cx.wording.fit_reason(fit));

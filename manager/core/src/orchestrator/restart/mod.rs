@@ -204,7 +204,7 @@ fn set_history(service: &Service, slot: SlotKey, history: RestartHistory) -> Opt
     let history = Some(history).filter(|history| *history != RestartHistory::default());
     let is_known = history.as_ref() == service.restarts.get(&slot);
     let change = Change::SetRestarts { service: service.id, slot, history };
-    Some(change).filter(|_| !is_known)
+    (!is_known).then_some(change)
 }
 
 #[cfg(test)]

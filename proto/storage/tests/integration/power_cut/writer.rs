@@ -24,7 +24,7 @@ fn a_writer_acknowledges_what_it_has_written() {
     let [dir, seed, first] = words[..] else { panic!("{ROLE} is `DIR SEED FIRST`") };
     let (seed, first) = (seed.parse().unwrap(), first.parse().unwrap());
     let disk = SledDisk::open(Path::new(dir)).unwrap();
-    for number in first.. {
+    for number in first..=u64::MAX {
         disk.batch(workload::batch(seed, number)).unwrap();
         // One write call, so that no half line is ever read.
         std::io::stdout().write_all(format!("{ACK}{number}\n").as_bytes()).unwrap();

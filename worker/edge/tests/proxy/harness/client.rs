@@ -17,7 +17,6 @@ use rustls::{
         Resumption,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
-    crypto::ring::default_provider,
     pki_types::{CertificateDer, ServerName, UnixTime},
 };
 use std::{io, net::SocketAddr, sync::Arc};
@@ -215,7 +214,7 @@ async fn connect(address: SocketAddr) -> TcpStream {
 }
 
 async fn handshake(address: SocketAddr, name: &str, protocol: &str) -> io::Result<TlsStream<TcpStream>> {
-    let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let mut config = ClientConfig::builder_with_provider(proto::tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .dangerous()
@@ -263,6 +262,6 @@ impl ServerCertVerifier for AnyCertificate {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        default_provider().signature_verification_algorithms.supported_schemes()
+        proto::tls::provider().signature_verification_algorithms.supported_schemes()
     }
 }

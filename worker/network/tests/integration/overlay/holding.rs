@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use netlink_sys::protocols::NETLINK_NETFILTER;
 use netlink_sys::{Socket, SocketAddr};
+use nix::libc::NETLINK_NETFILTER;
 use proto::model::{NetworkTable, ServiceId};
 use tokio::time::{sleep, timeout};
 use worker_core::overlay::hold::GROUP;
@@ -45,7 +45,7 @@ async fn a_first_connection_is_told_and_waits_for_an_endpoint_and_one_that_loses
 
 /// Has another program be told of held packets, in the place of the daemon: there can be one only.
 fn listen_instead() -> Socket {
-    let mut socket = Socket::new(NETLINK_NETFILTER).unwrap();
+    let socket = Socket::new(NETLINK_NETFILTER).unwrap();
     socket.bind_auto().unwrap();
     // Length, type and flags of the message; the group; length, type and value of its attribute.
     let request = [

@@ -132,8 +132,8 @@ async fn a_network_of_each_host_for_itself_balances_there_and_reaches_no_other_h
     let (client, server) = (cluster.member(&table, 0, 16).await, cluster.member(&table, 0, 17).await);
     let other = cluster.member(&table, 1, 18).await;
     put_service(&mut table, &[&server, &other], &[&server, &other]);
-    for host in 0..3 {
-        cluster.hosts[host].apply(&only_own(&table, host)).await.unwrap();
+    for (index, host) in cluster.hosts.iter_mut().enumerate() {
+        host.apply(&only_own(&table, index)).await.unwrap();
     }
     let (tcp, elsewhere) = (listen(&server.namespace, 80).await, listen(&other.namespace, 80).await);
     for to in server.sockets(&table, 80).into_iter().chain(sockets(&table, VIP, 80)) {
