@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::{ImageStore, StoreError};
-use crate::pull::lookup::{RemoteImage, look_up, look_up_news};
+use crate::ImageConfig;
+use crate::pull::lookup::{RemoteImage, look_up, look_up_config, look_up_news};
 use crate::pull::{PullError, PullOptions};
 use crate::rules::digest::Digest;
 use crate::rules::index::TagOrigin;
@@ -13,21 +14,33 @@ use crate::rules::reference::Reference;
 /// The maximum number of cached lookups.
 const ENTRIES_MAX: usize = 1024;
 
-/// The last result for each reference. The registry must confirm it for the caller's credentials before it is used.
+/// The last results of lookups. The registry must confirm one for the caller's credentials before it is used.
 #[derive(Default)]
-pub(super) struct LookupCache(Mutex<BTreeMap<Reference, RemoteImage>>);
+pub(super) struct LookupCache {
+    images: Cache<RemoteImage>,
+    /// Only by references with a digest.
+    configs: Cache<ImageConfig>,
+}
 
-impl LookupCache {
-    fn entries(&self) -> MutexGuard<'_, BTreeMap<Reference, RemoteImage>> {
+struct Cache<T>(Mutex<BTreeMap<Reference, T>>);
+
+impl<T> Default for Cache<T> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<T: Clone> Cache<T> {
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<Reference, T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn insert(&self, reference: &Reference, image: &RemoteImage) {
+    fn insert(&self, reference: &Reference, value: &T) {
         let mut entries = self.entries();
         if entries.len() >= ENTRIES_MAX {
             entries.clear();
         }
-        entries.insert(reference.clone(), image.clone());
+        entries.insert(reference.clone(), value.clone());
     }
 }
 
@@ -40,7 +53,7 @@ impl ImageStore {
     ) -> Result<RemoteImage, PullError> {
         // The check bypasses mirrors, which may be the only route to the image.
         let has_mirror = options.mirrors.iter().any(|mirror| mirror.registry == reference.registry());
-        let cached = self.lookups.entries().get(reference).filter(|_| !has_mirror).cloned();
+        let cached = self.lookups.images.entries().get(reference).filter(|_| !has_mirror).cloned();
         let mut checked = None;
         if let Some(cached) = cached {
             let newer = look_up_news(reference, cached.pinned.digest(), options).await;
@@ -51,8 +64,27 @@ impl ImageStore {
             // Also after a failed `HEAD`, whose response has no error message.
             None => look_up(reference, options).await?,
         };
-        self.lookups.insert(reference, &image);
+        self.lookups.images.insert(reference, &image);
         Ok(image)
+    }
+
+    /// Returns the config of an image in a registry. For a digest that was read before, that takes one `HEAD` request.
+    pub async fn look_up_config(
+        &self,
+        reference: &Reference,
+        options: &PullOptions,
+    ) -> Result<ImageConfig, PullError> {
+        let cached = self.lookups.configs.entries().get(reference).cloned();
+        if let Some(config) = cached
+            && matches!(look_up_news(reference, reference.digest(), options).await, Ok(None))
+        {
+            return Ok(config);
+        }
+        let config = look_up_config(reference, options).await?;
+        if reference.digest().is_some() {
+            self.lookups.configs.insert(reference, &config);
+        }
+        Ok(config)
     }
 
     /// Returns the digest that a tag had in its registry when this node last pulled or pushed it.

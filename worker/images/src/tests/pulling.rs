@@ -371,6 +371,20 @@ async fn exposed_ports_are_read_through_an_index_without_any_layer() {
 }
 
 #[tokio::test]
+async fn the_config_of_a_digest_is_downloaded_once_but_needs_credentials_each_time() {
+    let (registry, root) = (Registry::start().await, TempDir::new().unwrap());
+    registry.push("1", &TestImage::packed(&[], Packing::Plain));
+    let store = ImageStore::open(root.path()).await.unwrap();
+    let pinned = look_up(&registry.reference("team/app:1"), &anonymous()).await.unwrap().pinned;
+    store.look_up_config(&pinned, &anonymous()).await.unwrap();
+    let downloads = registry.requests_for_blobs();
+    store.look_up_config(&pinned, &anonymous()).await.unwrap();
+    assert_eq!(registry.requests_for_blobs(), downloads);
+    registry.want_authorization("Basic b3RoZXI6");
+    assert!(store.look_up_config(&pinned, &anonymous()).await.is_err());
+}
+
+#[tokio::test]
 async fn a_name_is_looked_up_without_any_layer() {
     let registry = Registry::start().await;
     let image = image("app");
