@@ -36,6 +36,8 @@ pub struct Overlays {
     host: HostSide,
     nft: Nft,
     networks: Mutex<BTreeMap<NetworkId, Entry>>,
+    /// Joins and leaves queue here first, so that a change of a network's backends waits for at most one of them.
+    turnstiles: Mutex<BTreeMap<NetworkId, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 impl Overlays {
@@ -72,7 +74,7 @@ impl Overlays {
         }
         let entry = |(network, overlay)| (network, Arc::new(tokio::sync::Mutex::new(overlay)));
         let networks = Mutex::new(networks.into_iter().map(entry).collect());
-        let overlays = Self { config: config.clone(), host, nft, networks };
+        let overlays = Self { config: config.clone(), host, nft, networks, turnstiles: Mutex::default() };
         overlays.close_lost_gate().await?;
         // A crash may have interrupted the switch to encryption. `follow_data_path` retries.
         if let Err(error) = overlays.apply_transport().await {
@@ -118,6 +120,7 @@ impl Overlays {
         overlay.raze(self.ground()).await?;
         overlay.retired = true;
         self.networks().remove(&network);
+        self.turnstiles.lock().unwrap_or_else(PoisonError::into_inner).remove(&network);
         Ok(())
     }
 
@@ -143,6 +146,7 @@ impl Overlays {
     ) -> Result<Vec<InterfaceAddress>, OverlayError> {
         let Container { number, interface, .. } = container;
         let ground = self.ground();
+        let _turn = self.pass_turnstile(network).await;
         let mut overlay = self.lock(network).await;
         let Some(table) = &overlay.table else {
             return Err(OverlayError::Unknown { task, network });
@@ -164,6 +168,7 @@ impl Overlays {
     /// Takes a container's interface in a network back; nothing happens when it has none there.
     pub async fn leave(&self, task: TaskId, network: NetworkId) -> Result<(), OverlayError> {
         let ground = self.ground();
+        let _turn = self.pass_turnstile(network).await;
         let mut overlay = self.lock(network).await;
         if overlay.containers.contains_key(&task) {
             overlay.let_go(task, ground).await?;
@@ -297,6 +302,17 @@ impl Overlays {
 
     pub(super) fn ground(&self) -> Ground<'_> {
         Ground { config: &self.config, host: &self.host, nft: &self.nft }
+    }
+
+    async fn pass_turnstile(&self, network: NetworkId) -> OwnedMutexGuard<()> {
+        let turnstile = self
+            .turnstiles
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry(network)
+            .or_default()
+            .clone();
+        turnstile.lock_owned().await
     }
 
     /// Waits for a network's turn; makes an entry for one that has none.
