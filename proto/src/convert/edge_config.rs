@@ -134,6 +134,7 @@ impl From<&EdgeService> for wire::EdgeService {
             name: service.name.clone(),
             wakes: service.wakes,
             is_updating: service.is_updating,
+            expects_tasks: service.expects_tasks,
             canary: service.canary.map(|canary| wire::EdgeCanary {
                 task_version: canary.task_version,
                 weight_percent: canary.weight.into(),
@@ -155,6 +156,7 @@ impl TryFrom<wire::EdgeService> for EdgeService {
             name: wire.name,
             wakes: wire.wakes,
             is_updating: wire.is_updating,
+            expects_tasks: wire.expects_tasks,
             canary: canary.transpose()?,
         })
     }

@@ -184,6 +184,8 @@ pub struct EdgeService {
     pub wakes: bool,
     /// Whether its tasks are being replaced, so that requests wait briefly while there is none.
     pub is_updating: bool,
+    /// Whether it is not scaled to zero, so that requests wait briefly after it has lost its last task.
+    pub expects_tasks: bool,
     /// Its weighted canaries, during an update that has them.
     pub canary: Option<EdgeCanary>,
 }

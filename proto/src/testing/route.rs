@@ -195,8 +195,15 @@ pub fn edge_site() -> impl Strategy<Value = EdgeSite> {
 pub fn edge_service() -> impl Strategy<Value = EdgeService> {
     let canary =
         (any::<u64>(), 0..=100u8).prop_map(|(task_version, weight)| EdgeCanary { task_version, weight });
-    (id(), "[a-z]{1,8}", any::<bool>(), any::<bool>(), option::of(canary)).prop_map(
-        |(id, name, wakes, is_updating, canary)| EdgeService { id, name, wakes, is_updating, canary },
+    (id(), "[a-z]{1,8}", any::<[bool; 3]>(), option::of(canary)).prop_map(
+        |(id, name, [wakes, is_updating, expects_tasks], canary)| EdgeService {
+            id,
+            name,
+            wakes,
+            is_updating,
+            expects_tasks,
+            canary,
+        },
     )
 }
 

@@ -8,6 +8,7 @@ use crate::{
     shared::Shared,
     table::{Certificate, LiveRoute, Site, Table, Validation},
     upstream::Address,
+    versions::Versions,
 };
 use proto::{
     error_chain::full_chain,
@@ -256,7 +257,9 @@ impl ServiceEntry {
             .map(|task| task.backend.clone())
             .partition(|backend| weighted.is_some_and(|canary| canary.task_version == backend.version()));
         let balancer = Balancer { stable, canary, weight: weighted.map_or(0, |canary| canary.weight) };
-        self.live.publish(balancer, self.spec.as_ref());
+        let tasks = self.tasks.values().map(|task| (&task.backend, task.is_draining));
+        let versions = self.spec.as_ref().map(|spec| Versions::new(spec, tasks)).unwrap_or_default();
+        self.live.publish(balancer, versions, self.spec.as_ref());
     }
 }
 

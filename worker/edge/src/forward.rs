@@ -8,7 +8,7 @@ use crate::{
     service::{Preference, Service},
     shared::{Shared, now},
 };
-use http::{Request, Response};
+use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
 use proto::{error_chain::full_chain, model::RouteProtocol};
 use std::{sync::Arc, time::Duration};
@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use worker_core::edge::{
     retry::{Attempts, Failure},
     stats::NO_TASK,
+    versions::is_file,
 };
 
 /// The maximum idle time of a pooled connection for a request that cannot be replayed. Servers close idle connections after as
@@ -92,7 +93,17 @@ pub(crate) async fn forward(
         let copy = is_replayable.then(|| copy_head(&request));
         let (failure, unsent, cause) = match call.attempt(&mut lease, attempts.is_first(), now, request).await
         {
-            Ok(response) => return Ok((response, lease)),
+            Ok(response) => {
+                if response.status() == StatusCode::NOT_FOUND
+                    && service.has_other_versions(preference)
+                    && let Some(copy) = copy
+                    && let Some(found) = Box::pin(call.find_file(copy, lease.backend.version())).await
+                {
+                    measurement.count_in(found.1.backend.version(), now);
+                    return Ok(found);
+                }
+                return Ok((response, lease));
+            }
             Err(Failed::Finally(rejection)) => return Err(rejection),
             Err(Failed::Connection { failure, unsent, cause }) => (failure, unsent, cause),
         };
@@ -117,6 +128,22 @@ pub(crate) async fn forward(
 }
 
 impl Call<'_> {
+    /// Asks another version for a file that `version` lacks. Returns `None` unless it has the file.
+    async fn find_file(
+        &self,
+        request: Request<RequestBody>,
+        version: u64,
+    ) -> Option<(Response<Incoming>, Lease)> {
+        if !request.method().is_safe() || !is_file(request.uri().path()) {
+            return None;
+        }
+        let now = now();
+        let mut lease = Lease::new(self.upstream.service.other_version(version, now)?, self.upstream.port);
+        let response = self.attempt(&mut lease, false, now, request).await.ok()?;
+        (response.status().is_success() || response.status() == StatusCode::NOT_MODIFIED)
+            .then_some((response, lease))
+    }
+
     async fn attempt(
         &self,
         lease: &mut Lease,

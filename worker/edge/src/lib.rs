@@ -42,6 +42,7 @@ mod tls;
 mod tunnel;
 mod upstream;
 mod upstream_tls;
+mod versions;
 
 pub use limits::Limits;
 pub use listener::Listeners;

@@ -17,6 +17,7 @@ use crate::{
     service::Preference,
     shared::lock,
     tunnel::Tunnel,
+    versions::admit_cookie,
 };
 use bytes::Bytes;
 use http::{
@@ -32,7 +33,9 @@ use hyper::{body::Incoming, upgrade};
 use proto::model::{RouteAction, RouteProtocol, RouteTls};
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 use tokio::sync::OwnedSemaphorePermit;
-use worker_core::edge::{compression::Encoding, forwarded::is_listed, matching::host_name, rewrite};
+use worker_core::edge::{
+    compression::Encoding, forwarded::is_listed, matching::host_name, rewrite, sticky::Affinity, versions,
+};
 
 /// The resources that a request holds until its response or its tunnel ends.
 pub(crate) struct Exchange {
@@ -49,6 +52,8 @@ pub(crate) struct Exchange {
     tunnel: Option<Tunnel>,
     /// The `Set-Cookie` header that pins the client to another task than it asked for.
     cookie: Option<HeaderValue>,
+    /// The `Set-Cookie` header that pins the client to the version that responds, if the final response may have it.
+    version_cookie: Option<HeaderValue>,
     /// The `Set-Cookie` headers of the auth service. An error response has them too, because the old session may be spent.
     auth_cookies: Vec<HeaderValue>,
 }
@@ -90,6 +95,7 @@ pub(crate) async fn handle(
         _slot: None,
         tunnel: None,
         cookie: None,
+        version_cookie: None,
         auth_cookies: Vec::new(),
     };
     let mut response = match destination {
@@ -123,7 +129,8 @@ pub(crate) async fn handle(
         entry.respond(response.status(), response.headers(), task);
     }
     forward_auth::add_cookies(response.headers_mut(), std::mem::take(&mut exchange.auth_cookies));
-    if let Some(cookie) = exchange.cookie.take() {
+    let version_cookie = exchange.version_cookie.take().filter(|_| admit_cookie(response.headers_mut()));
+    if let Some(cookie) = exchange.cookie.take().or(version_cookie) {
         response.headers_mut().append(SET_COOKIE, cookie);
     }
     if let Some(tunnel) = exchange.tunnel.take() {
@@ -192,7 +199,7 @@ async fn serve(
         exchange._slot = Some(slots.clone().try_acquire_owned().map_err(|_| Rejection::TooManyRequests)?);
     }
 
-    let preference = Preference::new(spec, &head.headers);
+    let preference = Preference::new(spec, &route.service, &head.headers);
     let (is_http2, is_h2c) = (head.version == Version::HTTP_2, spec.protocol == RouteProtocol::H2c);
     let accepted = spec.compress.then(|| headers::joined(&head.headers, ACCEPT_ENCODING, ",")).flatten();
     let client_upgrade = headers::prepare_request(&mut head, &body, client, matched)?;
@@ -211,7 +218,8 @@ async fn serve(
         Upstream { service: &route.service, port, protocol: spec.protocol, timeout: spec.limits.timeout };
     let (mut response, lease) =
         forward(shared, upstream, &preference, request, &mut exchange.measurement).await?;
-    let affinity = exchange.lease.insert(lease).backend.affinity;
+    let (affinity, version) = (lease.backend.affinity, lease.backend.version());
+    exchange.lease = Some(lease);
 
     headers::prepare_response(&mut response)?;
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {
@@ -222,13 +230,18 @@ async fn serve(
     if !is_http2 && awaited.is_some_and(|upload| !upload.has_started.load(Relaxed)) {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
-    if let Some(name) = &spec.sticky_cookie
-        && !preference.pins.contains(&affinity)
-    {
-        let cookie = affinity.set_cookie(name, &spec.path, matched.is_secure);
-        exchange.cookie = Some(
-            HeaderValue::try_from(cookie).expect("a cookie's name and a normalized path are visible ASCII"),
-        );
+    let cookie = |pin: Affinity, name: &str| {
+        HeaderValue::try_from(pin.set_cookie(name, &spec.path, matched.is_secure))
+            .expect("a cookie's name and a normalized path are visible ASCII")
+    };
+    match &spec.sticky_cookie {
+        Some(name) => {
+            exchange.cookie = (!preference.pins.contains(&affinity)).then(|| cookie(affinity, name))
+        }
+        None => {
+            exchange.version_cookie =
+                route.service.new_pin(&preference, version).map(|pin| cookie(pin, versions::COOKIE))
+        }
     }
     let response = response.map(|body| CheckedIncoming::of_response(body, is_h2c));
     if !spec.compress {

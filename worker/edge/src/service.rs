@@ -3,6 +3,7 @@
 use crate::{
     backend::Backend,
     shared::{Shared, now},
+    versions::Versions,
 };
 use arc_swap::ArcSwap;
 use http::{HeaderMap, HeaderName, header::COOKIE};
@@ -20,6 +21,7 @@ use tokio::{sync::Notify, time::timeout};
 use worker_core::edge::{
     balance::{Balancer, Side},
     sticky::Affinity,
+    versions,
 };
 
 static X_SHOAL_CANARY: HeaderName = HeaderName::from_static("x-shoal-canary");
@@ -33,16 +35,24 @@ pub(crate) struct Preference {
     side: Option<Side>,
     /// The values of its sticky cookies.
     pub pins: Vec<Affinity>,
+    /// The values of its version cookies.
+    versions: Vec<Affinity>,
 }
 
 impl Preference {
-    pub fn new(route: &Route, headers: &HeaderMap) -> Self {
-        let mut pins = Vec::new();
-        if let Some(name) = &route.sticky_cookie {
+    pub fn new(route: &Route, service: &Service, headers: &HeaderMap) -> Self {
+        let read = |name: &str| {
             let cookies = headers.get_all(COOKIE).into_iter();
-            pins.extend(cookies.flat_map(|header| Affinity::parse(header.as_bytes(), name)).take(PINS_MAX));
+            cookies.flat_map(|header| Affinity::parse(header.as_bytes(), name)).take(PINS_MAX).collect()
+        };
+        let side = headers.get(&X_SHOAL_CANARY).and_then(|value| Side::forced_by(value.as_bytes()));
+        let mut preference = Self { side, ..Self::default() };
+        if let Some(name) = &route.sticky_cookie {
+            preference.pins = read(name);
+        } else if side.is_none() && service.tasks.load().versions.are_mixed() {
+            preference.versions = read(versions::COOKIE);
         }
-        Self { side: headers.get(&X_SHOAL_CANARY).and_then(|value| Side::forced_by(value.as_bytes())), pins }
+        preference
     }
 }
 
@@ -59,13 +69,20 @@ struct Tasks {
     balancer: Balancer<Arc<Backend>>,
     wakes: bool,
     is_updating: bool,
+    expects_tasks: bool,
+    versions: Versions,
+    /// When the last task stopped taking requests, while there is none.
+    lost_at: Option<Duration>,
 }
 
 impl Service {
     /// Replaces the tasks that take new requests.
-    pub fn publish(&self, balancer: Balancer<Arc<Backend>>, spec: Option<&EdgeService>) {
-        let (wakes, is_updating) = spec.map_or((false, false), |spec| (spec.wakes, spec.is_updating));
-        self.tasks.store(Arc::new(Tasks { balancer, wakes, is_updating }));
+    pub fn publish(&self, balancer: Balancer<Arc<Backend>>, versions: Versions, spec: Option<&EdgeService>) {
+        let [wakes, is_updating, expects_tasks] =
+            spec.map_or([false; 3], |it| [it.wakes, it.is_updating, it.expects_tasks]);
+        let lost_at = if self.has_tasks() { Some(now()) } else { self.tasks.load().lost_at };
+        let lost_at = lost_at.filter(|_| balancer.is_empty());
+        self.tasks.store(Arc::new(Tasks { balancer, wakes, is_updating, expects_tasks, versions, lost_at }));
         self.changed.notify_waiters();
     }
 
@@ -97,18 +114,49 @@ impl Service {
         {
             return Some(pinned.clone());
         }
-        tasks.balancer.choose(preference.side, random(), describe).cloned()
+        let free = tasks.balancer.choose(preference.side, random(), describe)?;
+        let pinned =
+            tasks.versions.pinned(&preference.versions).and_then(|it| it.choose(None, random(), describe));
+        let is_usable = |pinned: &&Arc<Backend>| {
+            let pinned = describe(pinned);
+            !pinned.is_ejected && versions::honors_pin(pinned.active, describe(free).active)
+        };
+        Some(pinned.filter(is_usable).unwrap_or(free).clone())
+    }
+
+    /// Returns the value of the version cookie for a response of `version`, if the client needs a new one.
+    pub fn new_pin(&self, preference: &Preference, version: u64) -> Option<Affinity> {
+        let pin = self.tasks.load().versions.pin_of(version)?;
+        (preference.side.is_none() && !preference.versions.contains(&pin)).then_some(pin)
+    }
+
+    /// Returns whether a request may go to a second version. One that asks for a side or a task may not.
+    pub fn has_other_versions(&self, preference: &Preference) -> bool {
+        preference.side.is_none() && preference.pins.is_empty() && self.tasks.load().versions.have_others()
+    }
+
+    /// Returns the least busy task of another version.
+    pub fn other_version(&self, version: u64, now: Duration) -> Option<Arc<Backend>> {
+        let tasks = self.tasks.load();
+        let others =
+            tasks.versions.other_than(version).map(|backend| (backend, backend.candidate(now, false)));
+        others.min_by_key(|(_, it)| (it.is_ejected, it.active)).map(|(backend, _)| backend.clone())
     }
 
     /// Holds a request until the service has a task, and wakes an idle service meanwhile.
     ///
-    /// Returns `false` if the service neither wakes nor is being updated, holds too many requests, or gets no task in time.
+    /// Returns `false` if no task is expected, the service holds too many requests, or it gets no task in time.
     pub async fn hold(&self, shared: &Shared, started: Duration) -> bool {
-        let wakes = self.wakes();
-        if !wakes && !self.tasks.load().is_updating {
-            return false;
-        }
-        let deadline = started + if wakes { shared.limits.hold } else { shared.limits.update_hold };
+        let Tasks { wakes, is_updating, lost_at, .. } = **self.tasks.load();
+        let deadline = match lost_at {
+            _ if wakes => started + shared.limits.hold,
+            _ if is_updating => started + shared.limits.update_hold,
+            Some(at) => at + shared.limits.update_hold,
+            None => return self.has_tasks(),
+        };
+        // The end of an update does not end the wait, because it can arrive before the new task does.
+        let is_expected =
+            || if wakes { self.wakes() } else { is_updating || self.tasks.load().expects_tasks };
         let (_held, earlier) = Held::new(self, shared);
         if earlier >= shared.limits.held_requests {
             return false;
@@ -119,8 +167,7 @@ impl Service {
             if self.has_tasks() {
                 return true;
             }
-            // The end of an update does not end the wait, because it can arrive before the new task does.
-            if (wakes && !self.wakes()) || timeout(deadline.saturating_sub(now()), changed).await.is_err() {
+            if !is_expected() || timeout(deadline.saturating_sub(now()), changed).await.is_err() {
                 return false;
             }
         }

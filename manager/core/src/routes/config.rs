@@ -213,6 +213,7 @@ fn edge_service_of(service: &Service) -> Option<EdgeService> {
         name: service.spec.name.to_string(),
         wakes: service.spec.idle().is_some(),
         is_updating: service.rollout.as_ref().is_some_and(|rollout| rollout.state.in_progress()),
+        expects_tasks: service.replicas() != Some(0),
         canary: updater::edge_canary(service),
     })
 }

@@ -13,6 +13,7 @@ pub mod rewrite;
 pub mod stats;
 pub mod sticky;
 pub mod target;
+pub mod versions;
 pub mod watchdog;
 
 pub mod backends;

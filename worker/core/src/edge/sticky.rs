@@ -1,6 +1,6 @@
-//! The cookie that pins a client to a task.
+//! The cookie that pins a client to a task, or to a version of a service.
 
-use proto::model::TaskId;
+use proto::model::{ServiceId, TaskId};
 
 /// The value of the cookie. It is the same on all proxies, and does not reveal the task's ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -10,6 +10,11 @@ impl Affinity {
     /// Returns the value for a task.
     pub fn of(task: TaskId) -> Self {
         Self((task.bits() >> 64) as u64 ^ task.bits() as u64)
+    }
+
+    /// Returns the value for all tasks of one version.
+    pub fn of_version(service: ServiceId, task_version: u64) -> Self {
+        Self((service.bits() >> 64) as u64 ^ service.bits() as u64 ^ task_version)
     }
 
     /// Returns the values of the cookies called `name` in a `Cookie` header. Nested routes may each have set one.

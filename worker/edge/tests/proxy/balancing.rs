@@ -204,3 +204,63 @@ async fn a_request_waits_for_the_new_task_of_an_update_for_a_limited_time() {
     proxy.daemon.list(vec![task.backend()]).await;
     assert_eq!(pending.status().await, 200);
 }
+
+#[tokio::test]
+async fn requests_wait_for_a_limited_time_after_a_service_has_lost_its_last_task() {
+    let task = Task::start();
+    let update = |expects_tasks| with_service(wire::EdgeService { expects_tasks, ..service() }, &task);
+    for (update_hold, expects_tasks) in [(SHORT, true), (LONG, false)] {
+        let mut proxy =
+            Proxy::with(Limits { update_hold, ..Limits::default() }, update(expects_tasks), &[&task]).await;
+        proxy.daemon.list(Vec::new()).await;
+        assert_eq!(proxy.status(get("/", &[])).await, 503);
+    }
+
+    let mut proxy =
+        Proxy::with(Limits { update_hold: LONG, ..Limits::default() }, update(true), &[&task]).await;
+    proxy.daemon.list(Vec::new()).await;
+    let mut connection = proxy.connect().await;
+    let pending = connection.start(post("/", text("order"))).await;
+    proxy.daemon.wait(|reports| reports.has(HOST, 0, |series| series.active == 1)).await;
+    proxy.daemon.list(vec![task.backend()]).await;
+    assert_eq!(pending.status().await, 200);
+}
+
+#[tokio::test]
+async fn a_page_pins_its_visitor_to_its_version_while_versions_are_mixed() {
+    let [old, new] = pair();
+    let mut proxy = Proxy::with(Limits::default(), with_service(service(), &old), &[&old, &new]).await;
+    let page = proxy.fetch(get("/page", &[])).await;
+    let cookie = header(&page, "set-cookie").split(';').next().unwrap();
+    assert_eq!(header(&page, "cache-control"), "private");
+    assert_eq!(distinct(&proxy, "task", &[("cookie", cookie)]).await, [header(&page, "task")]);
+    assert_eq!(distinct(&proxy, "task", &[]).await, ["1", "2"]);
+    for request in [get("/", &[]), get("/page", &[("cookie", cookie)])] {
+        assert!(!proxy.fetch(request).await.headers().contains_key("set-cookie"));
+    }
+    proxy.daemon.list(vec![new.backend()]).await;
+    assert_eq!(distinct(&proxy, "task", &[("cookie", cookie)]).await, ["2"]);
+    assert!(!proxy.fetch(get("/page", &[])).await.headers().contains_key("set-cookie"));
+}
+
+#[tokio::test]
+async fn a_file_that_one_version_lacks_comes_from_the_other_unless_that_is_hidden_or_gone() {
+    let [mut new, mut old, gone] = tasks();
+    new.listen();
+    old.listen();
+    let update = |canary| with_service(wire::EdgeService { is_updating: true, canary, ..service() }, &new);
+    let draining = |task: &Task| vec![new.backend(), wire::EdgeBackend { draining: true, ..task.backend() }];
+    let mut proxy = Proxy::with(Limits::default(), update(None), &[]).await;
+    proxy.daemon.list(draining(&old)).await;
+    assert_eq!(proxy.status(get("/only-2/app.js", &[])).await, 200);
+    for request in [get("/only-2/orders/5", &[]), post("/only-2/app.js", empty()), get("/only-3/app.js", &[])]
+    {
+        assert_eq!(proxy.status(request).await, 404);
+    }
+    proxy.daemon.list(draining(&gone)).await;
+    assert_eq!(proxy.status(get("/only-3/app.js", &[])).await, 404);
+
+    let hidden = Some(wire::EdgeCanary { task_version: 2, weight_percent: 0 });
+    let proxy = Proxy::with(Limits::default(), update(hidden), &[&new, &old]).await;
+    assert_eq!(proxy.status(get("/only-2/app.js", &[])).await, 404);
+}

@@ -49,6 +49,8 @@ fn a_delta_has_only_the_hosts_and_services_that_changed() {
     assert!(advance(&mut config, &harness).put_services[0].is_updating);
     harness.settle();
     assert!(!advance(&mut config, &harness).put_services[0].is_updating);
+    harness.scale(wiki, 0);
+    assert!(!advance(&mut config, &harness).put_services[0].expects_tasks);
     harness.remove(wiki);
     harness.settle();
     assert_eq!(advance(&mut config, &harness).remove_services, [wiki]);

@@ -1,6 +1,7 @@
 //! A fake task: an HTTP/1.1 and h2c server on loopback.
 //!
 //! It echoes the body, and returns each request header as `seen-NAME`. A path that ends with `/manual` is left to the test.
+//! `/page` is HTML, and only task N has the paths under `/only-N`.
 
 use super::{TestBody, empty, text, within};
 use http::{HeaderName, Request, Response};
@@ -154,6 +155,16 @@ impl Server {
             .header("task", u16::from(self.number))
             .header("peer-port", port)
             .header("target", head.uri.to_string());
+        if head.uri.path() == "/page" {
+            response = response.header("content-type", "text/html; charset=utf-8");
+        } else if head
+            .uri
+            .path()
+            .strip_prefix("/only-")
+            .is_some_and(|it| !it.starts_with(&self.number.to_string()))
+        {
+            response = response.status(404);
+        }
         for (name, value) in &head.headers {
             response = response.header(HeaderName::try_from(format!("seen-{name}")).unwrap(), value);
         }
