@@ -38,6 +38,11 @@ pub fn check_peer(peer: &'static str, level: u32) -> Result<(), OutdatedPeer> {
     if level < PREVIOUS_LEVEL { Err(OutdatedPeer(peer)) } else { Ok(()) }
 }
 
+/// Returns whether a cluster's upgrade to this release is final, so that every manager knows all fields of a request.
+pub fn is_current(level: u32) -> bool {
+    level >= FEATURE_LEVEL
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -27,7 +27,8 @@ def test_a_failing_rollout_is_followed_and_rolled_back(cluster, trial, local, us
     trial()
     tab = local(user)
     tab.open("services/trial_app")
-    cluster.shoal("service", "update", "--detach", "--update-monitor=5m", "--env-add=BROKEN=1", "trial_app")
+    pauses = ["--update-monitor=5m", "--update-failure-action=pause"]
+    cluster.shoal("service", "update", "--detach", *pauses, "--env-add=BROKEN=1", "trial_app")
     rollout = tab.page.locator("#rollout")
     expect(rollout).to_contain_text("Update paused")
     expect(tab.row("Failed").first).to_contain_text(re.compile(r"exit\D*3"))

@@ -7,10 +7,11 @@ use docker_core::{
 };
 use http::StatusCode;
 use proto::{
+    model::RolloutConfig,
     network_promotion::promote_for,
     wire::{
         CreateServiceRequest, GetServiceRequest, RemoveServiceRequest, RollbackServiceRequest, Service,
-        ServiceSpec, UpdateServiceRequest,
+        ServiceSpec, UpdateServiceRequest, rollout_config::Order,
     },
 };
 use serde::Serialize;
@@ -36,6 +37,7 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     let sent: Value = call.json().await?;
     let mut spec = service::read(sent.clone(), None, call.version)?;
     as_sent::record(&sent, None, &mut spec);
+    keep_swarm_order(&mut spec);
     if spec.name.is_empty() {
         spec.name = names::random()
             .map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
@@ -49,6 +51,17 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     Ok(ApiResponse::json(StatusCode::CREATED, &Created { id: created.id, warnings: () }))
 }
 
+/// Stores Swarm's stop-first where the managers might choose start-first for a published port. Routes are not Swarm's.
+fn keep_swarm_order(spec: &mut ServiceSpec) {
+    let is_routed = spec.routes.as_ref().is_some_and(|routes| !routes.list.is_empty());
+    if !is_routed && !spec.ports.is_empty() {
+        let update = spec.update.get_or_insert_with(|| (&RolloutConfig::default()).into());
+        if update.order() == Order::Unspecified {
+            update.set_order(Order::StopFirst);
+        }
+    }
+}
+
 /// Updates a service, or rolls it back.
 pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
     let version = call.version_seen("service")?;
@@ -60,11 +73,17 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
             let sent: Value = call.json().await?;
             let mut spec = service::read(sent.clone(), present.spec.clone(), call.version)?;
             as_sent::record(&sent, Some(&present), &mut spec);
+            keep_swarm_order(&mut spec);
             promote_for(&mut backend.engine(), &mut control, &mut spec).await?;
             // None: as before, which is what `registryAuthFrom` asks for. A spec that comes back has its own login.
             let registry_login = call.registry_login(image(&spec))?;
-            let request =
-                UpdateServiceRequest { service: present.id, version, spec: Some(spec), registry_login };
+            let request = UpdateServiceRequest {
+                service: present.id,
+                version,
+                spec: Some(spec),
+                registry_login,
+                ..Default::default()
+            };
             control.update_service(request).await?;
         }
         // There is no revision to return to, but the client has seen a `PreviousSpec`.
@@ -77,14 +96,21 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
                     service: present.id,
                     version,
                     spec,
-                    registry_login: None,
+                    ..Default::default()
                 })
                 .await?;
         }
         Some("previous") => {
             // Docker's clients expect the number of replicas back too.
             let (service, revision, with_replicas) = (present.id, 0, true);
-            let request = RollbackServiceRequest { service, revision, with_replicas, version };
+            let request = RollbackServiceRequest {
+                service,
+                revision,
+                with_replicas,
+                version,
+                force: true,
+                includes_restarts: true,
+            };
             control.rollback_service(request).await?;
         }
         Some(other) => {

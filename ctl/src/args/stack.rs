@@ -191,7 +191,7 @@ pub struct ReleaseArgs {
     #[arg(short, long)]
     pub message: Option<String>,
     /// Restore the last successful release if this one fails
-    #[arg(long)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true", default_missing_value = "true", action = clap::ArgAction::Set)]
     pub rollback_on_failure: bool,
     /// Stop a running step of an earlier release, such as a migration, instead of waiting for it
     #[arg(long)]
@@ -221,6 +221,12 @@ pub struct RollbackArgs {
     /// Describe the rollback in 'stack history' (one line)
     #[arg(short, long)]
     pub message: Option<String>,
+    /// Roll back even if a service returns to another volume, and so to older data
+    #[arg(long)]
+    pub force: bool,
+    /// Show the changes without applying them
+    #[arg(long)]
+    pub dry_run: bool,
     /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,

@@ -5,8 +5,8 @@ use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 const FOLLOWING: &str = "\
-The leader polls the repository every minute, and deploys each new commit with 'stack deploy --prune
---rollback-on-failure'. A webhook makes it poll at once. For an SSH URL, the command prints a deploy key to
+The leader polls the repository every minute, and deploys each new commit with 'stack deploy --prune'.
+A webhook makes it poll at once. For an SSH URL, the command prints a deploy key to
 add to the repository, and waits for that. Ctrl-C stops waiting, but not following.
 
 Run it again to change the options; those that you omit return to their defaults. The variables stay, and

@@ -73,6 +73,7 @@ pub fn web() -> wire::Service {
         canary_weight: None,
         max_error_rise: None,
         order_is_default: false,
+        pause_is_explicit: false,
     };
     spec.update = Some(rollout);
     spec.rollback = Some(wire::RolloutConfig {

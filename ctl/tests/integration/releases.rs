@@ -65,7 +65,9 @@ async fn a_failed_step_is_reported_after_the_rollback() {
     releases.extend(
         [State::Running, State::Running, State::Succeeded].map(|it| vec![failed.clone(), rollback(it)]),
     );
-    let (ran, summary) = deploy(&start(releases), &["--rollback-on-failure"]).await;
+    let fake = start(releases);
+    let (ran, summary) = deploy(&fake, &[]).await;
+    assert!(fake.script().applied[0].release.as_ref().unwrap().rollback_on_failure);
     let expected = "\
 shoal: error: stack shop did not converge:
 service shop_migrate did not converge: failed 3 times

@@ -35,6 +35,7 @@ impl From<&RolloutConfig> for wire::RolloutConfig {
             canary_weight: config.canary_weight.map(u32::from),
             max_error_rise: config.max_error_rise.map(u32::from),
             order_is_default: config.order_is_default,
+            pause_is_explicit: config.pause_is_explicit,
         }
     }
 }
@@ -146,6 +147,9 @@ pub(super) fn config(
         max_failure_ratio: wire.max_failure_ratio,
         order: order(direction, wire.order, problems),
         order_is_default: wire.order_is_default,
+        pause_is_explicit: wire.pause_is_explicit
+            && direction == Direction::Update
+            && wire.failure_action() == wire::rollout_config::FailureAction::Pause,
     }
 }
 

@@ -59,11 +59,15 @@ impl KnownStore {
 impl ServiceSpec {
     /// Returns whether it runs a known store, by its image or a published port. A job with such an image runs a client.
     pub fn is_known_store(&self) -> bool {
-        let is_known = |port: u16| KNOWN_STORES.iter().any(|store| store.ports.contains(&port));
         !self.mode.is_job()
-            && (KnownStore::of_image(&self.task.container.image).is_some()
-                || self.ports.iter().any(|port| is_known(port.target.get())))
+            && is_known_store(&self.task.container.image, self.ports.iter().map(|port| port.target.get()))
     }
+}
+
+/// Returns whether an image, or one of the container ports that are published, identifies a store.
+pub fn is_known_store(image: &str, mut ports: impl Iterator<Item = u16>) -> bool {
+    KnownStore::of_image(image).is_some()
+        || ports.any(|port| KNOWN_STORES.iter().any(|store| store.ports.contains(&port)))
 }
 
 #[cfg(test)]

@@ -36,6 +36,9 @@ pub struct RolloutConfig {
     /// Whether the order is start-first by default. It then falls back to stop-first where no node has capacity for both tasks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub order_is_default: bool,
+    /// Whether the user chose [`FailureAction::Pause`], so that no default rollback replaces it. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pause_is_explicit: bool,
 }
 
 /// The default of [`RolloutConfig::max_error_rise`].
@@ -60,7 +63,15 @@ impl Default for RolloutConfig {
             canary_weight: None,
             max_error_rise: None,
             order_is_default: false,
+            pause_is_explicit: false,
         }
+    }
+}
+
+impl RolloutConfig {
+    /// Returns whether the user chose a failure action that leaves a failed version in place.
+    pub fn forbids_rollback(&self) -> bool {
+        self.pause_is_explicit || self.failure_action == FailureAction::Continue
     }
 }
 
@@ -169,6 +180,9 @@ pub struct Rollout {
     /// Whether the 5xx check expects more responses of the new tasks, which extends the monitor period.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_responses: bool,
+    /// Whether a failure restores the previous spec instead of pausing. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rolls_back: bool,
 }
 
 /// Why a rollout stopped. It is stored, so a new variant needs a new feature level.

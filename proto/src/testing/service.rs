@@ -280,6 +280,7 @@ fn rollout_config(actions: &'static [FailureAction]) -> impl Strategy<Value = Ro
                 canary_weight: None,
                 max_error_rise: None,
                 order_is_default: false,
+                pause_is_explicit: false,
             }
         },
     )

@@ -154,7 +154,7 @@ fn an_occupied_port_fails_the_deployment_and_rolls_nothing_back() -> Result<()> 
     let cluster = cluster(1)?;
     let _program = inside(&cluster.node("w1").namespace(), || TcpListener::bind("0.0.0.0:8080"))??;
     let web = "  web: {<<: *app, command: [httpd, -f], ports: ['8080:80']}";
-    expect(deploy(&cluster, web, "", &["--rollback-on-failure"])?, false, &["node w1 holds port 8080/tcp"])?;
+    expect(deploy(&cluster, web, "", &[])?, false, &["node w1 holds port 8080/tcp"])?;
     ensure!(cluster.running("shop_web")?.len() == 1);
     cluster.shoal(&["stack", "rm", "shop"])?;
     cluster.shoal(&[

@@ -15,7 +15,7 @@ use proto::{
 };
 use tokio::time::timeout;
 use tonic::Status;
-use worker_images::{ImageStore, Reference, declared_config, look_up_config};
+use worker_images::{ImageStore, Reference, declared_config};
 
 /// Responds to a request with `ports_only`.
 pub(crate) async fn read(
@@ -35,7 +35,7 @@ pub(crate) async fn read(
         return Err(Status::not_found(format!("image {} is not in the cluster", request.reference)));
     } else {
         let options = Registries::of(node).options(reference, request.registry_login);
-        timeout(RESOLVE_TIMEOUT, Box::pin(look_up_config(reference, &options)))
+        timeout(RESOLVE_TIMEOUT, Box::pin(store.look_up_config(reference, &options)))
             .await
             .map_err(|_| Status::deadline_exceeded(format!("registry {} timed out", reference.registry())))?
             .map_err(|error| Status::failed_precondition(full_chain(&error)))?

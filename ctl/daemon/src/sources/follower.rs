@@ -259,7 +259,7 @@ fn deploy_args(Run { request, subject, .. }: &Run) -> Vec<String> {
         if request.trigger == Trigger::Sync { "--resolve-image=always" } else { "--resolve-image=changed" };
     let overwrite = request.overwrites_project_files.then_some("--overwrite-project-files");
     let message = format!("--message={subject}");
-    let args = ["deploy", "--rollback-on-failure", "--progress=plain", resolve, &message];
+    let args = ["deploy", "--progress=plain", resolve, &message];
     args.into_iter()
         .chain(overwrite)
         .chain(request.is_confirmed.then_some("--yes"))

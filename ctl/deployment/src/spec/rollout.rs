@@ -50,6 +50,8 @@ impl RolloutChanges {
             max_failure_ratio: max_failure_ratio.unwrap_or(old.max_failure_ratio),
             order: order.map_or(old.order, Into::into),
             order_is_default: old.order_is_default && order.is_none(),
+            pause_is_explicit: failure_action
+                .map_or(old.pause_is_explicit, |it| it == rollout_config::FailureAction::Pause),
             progress_deadline_ms: progress_deadline_ms.or(old.progress_deadline_ms),
             canary: canary.unwrap_or(old.canary),
             // A weight needs canaries, so removing them removes it.
@@ -74,5 +76,6 @@ pub fn default_config() -> RolloutConfig {
         canary_weight: None,
         max_error_rise: None,
         order_is_default: false,
+        pause_is_explicit: false,
     }
 }

@@ -224,6 +224,9 @@ pub struct RollbackServiceArgs {
     /// Also restore the number of replicas
     #[arg(long)]
     pub with_replicas: bool,
+    /// Roll back even if the service returns to another volume, and so to older data
+    #[arg(long)]
+    pub force: bool,
     /// Service name or ID
     pub service: String,
 }

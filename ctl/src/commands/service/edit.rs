@@ -29,7 +29,13 @@ pub async fn edit_with(
         let mut spec = found.spec.unwrap_or_default();
         change(&mut spec)?;
         let (service, version, registry_login) = (found.id, found.version, registry_login.clone());
-        let request = UpdateServiceRequest { service, version, spec: Some(spec), registry_login };
+        let request = UpdateServiceRequest {
+            service,
+            version,
+            spec: Some(spec),
+            registry_login,
+            rollback_on_failure: true,
+        };
         Ok(control.update_service(request).await.map_err(CliError::cluster)?.into_inner())
     })
     .await

@@ -17,7 +17,8 @@ pub async fn run(session: &Session, args: RollbackServiceArgs) -> Result<(), Cli
         service: args.service.clone(),
         revision: to.unwrap_or(0),
         with_replicas: args.with_replicas,
-        version: 0,
+        force: args.force,
+        ..Default::default()
     };
     let service = client.control().rollback_service(request).await.map_err(CliError::cluster)?.into_inner();
     session.printer.line(&args.service)?;

@@ -24,7 +24,13 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
         only_rollback(&args)?;
         return rollback::run(
             session,
-            RollbackServiceArgs { wait: args.wait, to: None, with_replicas: false, service: args.service },
+            RollbackServiceArgs {
+                wait: args.wait,
+                to: None,
+                with_replicas: false,
+                force: false,
+                service: args.service,
+            },
         )
         .await;
     }

@@ -31,9 +31,7 @@ pub struct Wait<'a> {
     pub session: &'a Session,
     pub spec: &'a StackSpec,
     pub services: &'a [Service],
-
     pub args: &'a WaitArgs,
-    pub rollback_on_failure: bool,
 }
 
 impl Wait<'_> {
@@ -88,7 +86,8 @@ impl Wait<'_> {
             self.services.iter().map(|it| new_member(it, release.as_ref())).collect();
         let mut updates = release::updates(session, client.clone(), &self.spec.name, release.clone());
         let mut views = SelectAll::new();
-        let mut failures = Failures { awaits_release: self.rollback_on_failure, ..Default::default() };
+        let awaits_release = release.as_ref().is_some_and(|it| it.rollback_on_failure);
+        let mut failures = Failures { awaits_release, ..Default::default() };
         let mut display = Display::new(&session.printer, self.args.quiet);
         let mut plain = session.printer.drawing_size().is_none().then(PlainLog::default);
         let mut interrupted = pin!(tokio::signal::ctrl_c());

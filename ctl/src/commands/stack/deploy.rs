@@ -149,22 +149,12 @@ async fn follow(
     if let Some(release) = applied.release.as_ref().filter(|_| !args.wait.quiet) {
         session.printer.note(&format!("Release {} of stack {}", release.number, spec.name));
     }
-    let rollback_on_failure = args.release.rollback_on_failure;
-
-    let wait =
-        Wait { session, spec: &spec, services: &applied.services, args: &args.wait, rollback_on_failure };
-    let mut result = wait.run(&mut client, &mut applied.release).await;
+    let wait = Wait { session, spec: &spec, services: &applied.services, args: &args.wait };
+    let result = wait.run(&mut client, &mut applied.release).await;
     if let Some(release) = applied.release.as_ref().filter(|it| !args.snapshot && !it.snapshot.is_empty()) {
         backups::report_automatic(session, &client, &spec.name, release, args.wait.quiet).await;
     }
-
-    if rollback_on_failure
-        && let Err(CliError::StackNotConverged(error)) = &mut result
-        && let Some(failed) = applied.release.as_ref().filter(|release| release.failure.is_some())
-    {
-        error.notes.push(rollback::after_failure(&wait, &mut client, failed).await);
-    }
-    result
+    rollback::after_failure(&wait, &mut client, applied.release.as_ref(), result).await
 }
 
 fn options(args: &DeployArgs) -> Result<Options, CliError> {

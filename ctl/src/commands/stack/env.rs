@@ -119,7 +119,8 @@ async fn await_release(
     let (spec, mut services) = (stack.into_inner().spec.unwrap_or_default(), listed.into_inner().services);
     let is_released = |name: &str| release.services.iter().any(|it| it.name == name);
     services.retain(|it| !it.removing && it.spec.as_ref().is_some_and(|spec| is_released(&spec.name)));
-    let wait =
-        Wait { session, spec: &spec, services: &services, args: &args.wait, rollback_on_failure: false };
-    wait.run(&mut client, &mut Some(release)).await.map(drop)
+    let wait = Wait { session, spec: &spec, services: &services, args: &args.wait };
+    let mut release = Some(release);
+    let result = wait.run(&mut client, &mut release).await;
+    super::rollback::after_failure(&wait, &mut client, release.as_ref(), result).await.map(drop)
 }

@@ -4,12 +4,17 @@ use super::{Session, backups, converge::Wait, release};
 use crate::{
     args::{service::WaitArgs, stack::RollbackArgs},
     client::Client,
-    commands::{project_delivery, retry::until_over},
+    commands::{cluster_support, project_delivery, retry::until_over},
     error::CliError,
     output::{deploy_summary::DeployOutcome, releases, stack_changes},
 };
 use deployment::{convert::NAMESPACE, frontend::Output, pipeline::data_warnings};
-use proto::wire::{ListServicesRequest, Release, RollbackStackRequest, StackSpec};
+use proto::{
+    feature_level::is_current,
+    model::Problems,
+    wire::{ListServicesRequest, Release, RollbackStackRequest, StackSpec},
+};
+use std::collections::BTreeMap;
 
 /// Restores an earlier release, and waits for it.
 pub async fn run(session: &Session, args: RollbackArgs) -> Result<(), CliError> {
@@ -18,7 +23,12 @@ pub async fn run(session: &Session, args: RollbackArgs) -> Result<(), CliError> 
         stack: args.stack.clone(),
         to: args.to.unwrap_or(0),
         message: args.message.unwrap_or_default(),
+        force: args.force,
+        dry_run: args.dry_run,
     };
+    if args.dry_run {
+        return preview(session, &client, request).await;
+    }
     let mark_unknown = |error| release::mark_unknown(error, &args.stack, None);
     let applied = client
         .control()
@@ -43,11 +53,40 @@ pub async fn run(session: &Session, args: RollbackArgs) -> Result<(), CliError> 
     }
 }
 
-/// Waits for the rollback of `--rollback-on-failure`. Returns its result as a line for the deployment's error.
-pub async fn after_failure(wait: &Wait<'_>, client: &mut Client, failed: &Release) -> String {
-    let Some(number) = releases::rolled_back_by(failed) else {
-        return "the stack was not rolled back: no earlier successful release could be restored".to_owned();
-    };
+async fn preview(session: &Session, client: &Client, request: RollbackStackRequest) -> Result<(), CliError> {
+    // An older leader would ignore the flag, and roll back.
+    if !is_current(cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level) {
+        return Err(Problems::one(
+            "--dry-run",
+            "it needs a final upgrade: run `shoal swarm upgrade --finalize`",
+        )
+        .into());
+    }
+    let changes =
+        client.control().rollback_stack(request).await.map_err(CliError::cluster)?.into_inner().changes;
+    if !stack_changes::differ(&changes) {
+        return Ok(session.printer.line("nothing would change")?);
+    }
+    Ok(session.printer.data(stack_changes::planned(&changes, &BTreeMap::new(), false)?)?)
+}
+
+/// Waits for the rollback that a failed release started, if any, and adds its outcome to the deployment's error.
+pub async fn after_failure(
+    wait: &Wait<'_>,
+    client: &mut Client,
+    release: Option<&Release>,
+    mut result: Result<DeployOutcome, CliError>,
+) -> Result<DeployOutcome, CliError> {
+    if let Err(CliError::StackNotConverged(error)) = &mut result
+        && let Some(failed) = release
+        && let Some(number) = releases::rolled_back_by(failed)
+    {
+        error.notes.push(Box::pin(await_rollback(wait, client, failed, number)).await);
+    }
+    result
+}
+
+async fn await_rollback(wait: &Wait<'_>, client: &mut Client, failed: &Release, number: u64) -> String {
     wait.session.printer.note(&format!("Release {} failed; rolling back", failed.number));
     let outcome = match release::get(wait.session, client, &wait.spec.name, number).await {
         Ok(rollback) => follow(wait.session, client, wait.spec, rollback, wait.args).await,
@@ -83,7 +122,7 @@ async fn follow(
     let is_restored =
         |name: &str| rollback.services.iter().any(|it| it.name == name && it.changed && !it.is_step);
     services.retain(|it| !it.removing && it.spec.as_ref().is_some_and(|spec| is_restored(&spec.name)));
-    let wait = Wait { session, spec, services: &services, args, rollback_on_failure: false };
+    let wait = Wait { session, spec, services: &services, args };
     let outcome = wait.run(client, &mut Some(rollback)).await?;
     if outcome != DeployOutcome::Running {
         verify_delivery(session, spec).await?;

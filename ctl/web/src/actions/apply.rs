@@ -36,7 +36,7 @@ async fn attempt(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
         Kind::RollBack => {
             let Service { id, version, .. } = read_service(api, action).await?;
             let revision = action.to.unwrap_or(0);
-            let request = RollbackServiceRequest { service: id, version, revision, with_replicas: false };
+            let request = RollbackServiceRequest { service: id, version, revision, ..Default::default() };
             api.rollback_service(request).await.map(drop)
         }
         Kind::RollBackStack => roll_back_stack(api, action).await,
@@ -83,7 +83,7 @@ async fn roll_back_stack(api: &Api, action: &Action) -> Result<(), Status> {
             "stack {stack} has changed to release {newest} meanwhile: close this dialog and review it"
         )));
     }
-    let request = RollbackStackRequest { stack, to: action.to.unwrap_or(0), message: String::new() };
+    let request = RollbackStackRequest { stack, to: action.to.unwrap_or(0), ..Default::default() };
     api.rollback_stack(request).await.map(drop)
 }
 
@@ -105,9 +105,15 @@ async fn update_service(
 ) -> Result<(), Status> {
     let Service { id, version, mut spec, .. } = read_service(api, action).await?;
     edit(spec.get_or_insert_default(), action)?;
-    api.update_service(UpdateServiceRequest { service: id, version, spec, registry_login: None })
-        .await
-        .map(drop)
+    api.update_service(UpdateServiceRequest {
+        service: id,
+        version,
+        spec,
+        registry_login: None,
+        rollback_on_failure: true,
+    })
+    .await
+    .map(drop)
 }
 
 fn scale(spec: &mut ServiceSpec, action: &Action) -> Result<(), Status> {

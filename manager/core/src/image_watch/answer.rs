@@ -4,9 +4,9 @@ use super::{FoundImage, Question, by_tag, failed_pulls::is_backing_off, name_of}
 use crate::{
     decision::unchanged,
     orchestrator::job::begin_run,
+    queries::watched_image::{self, digest, digest_of},
     requests,
     state::{Change, State, Transaction},
-    updater::watched_image::{self, digest, digest_of},
 };
 use proto::{
     convert::split_tag,

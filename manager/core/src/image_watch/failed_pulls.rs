@@ -3,7 +3,7 @@
 //! A failed pull says nothing about the image, so its digest is not rejected. The attempts are read from the service's
 //! revisions, which every leader has.
 
-use crate::updater::watched_image::digest_of;
+use crate::queries::watched_image::digest_of;
 use proto::model::{Rollout, RolloutReason, RolloutState, Service, Timestamp};
 use std::time::Duration;
 

@@ -6,7 +6,7 @@
 //! and with the spec before to go back to. Two things are different, as nobody watches it:
 //!
 //! * **It goes back by itself.** Where a person's update would pause because too many tasks fail, this one is rolled back
-//!   (`updater::watched_image`). Else a service would be left half way at night.
+//!   (`queries::watched_image`). Else a service would be left half way at night.
 //! * **Nothing is tried twice.** A digest that the service went back from, by itself or by a person's wish, is remembered
 //!   beside its spec, so that the next leader knows it too. A newer image is taken, and this one if a person
 //!   asks for it; once it has been rolled out it is as good as any. While the newest tag stands for such a digest, the one that

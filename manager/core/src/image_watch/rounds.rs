@@ -6,8 +6,8 @@
 use super::{FoundImage, Look, Question, RegistryResponse, Said};
 use crate::{
     queries::credentials::login_of,
+    queries::watched_image::{digest, digest_of},
     state::State,
-    updater::watched_image::{digest, digest_of},
 };
 use proto::{
     convert::registry_of,

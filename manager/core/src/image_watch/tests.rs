@@ -3,9 +3,9 @@
 use super::*;
 use crate::{
     orchestrator::job::REGISTRY_TIMEOUT,
+    queries::watched_image::failure_action,
     state::{Refusal, State},
     testing::{BROKEN_IMAGE, MISSING_IMAGE, TestHarness, node, service},
-    updater::watched_image::failure_action,
 };
 use proptest::prelude::*;
 use proto::model::{FailureAction, IdSource, Name, RolloutState, ServiceId, TaskState};

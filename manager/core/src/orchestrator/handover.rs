@@ -10,10 +10,10 @@
 //!   it has not ended [`OLD_TASK_WAIT`] after its grace period. Where both write to the same volume of a node, that node lets
 //!   the replacement wait on.
 //!
-//! Where the replacement starts first, the tasks before it are stopped once it runs. One that was to be moved for a better spread
-//! stays if its replacement takes longer than the progress deadline of the service's updates.
+//! Where the replacement starts first, the tasks before it are stopped once it runs, except for a `standby`. One that was to be moved
+//! for a better spread stays if its replacement takes longer than the progress deadline of the service's updates.
 
-use super::{must_leave, restart, start_order};
+use super::{must_leave, restart, standby::is_standby, start_order};
 use crate::{
     Decision,
     decision::unchanged,
@@ -34,7 +34,7 @@ use crate::{
         invariants::holds::is_fenced,
     },
 };
-use proto::model::{DesiredState, RolloutConfig, Service, Task, Timestamp};
+use proto::model::{DesiredState, RolloutConfig, RolloutOrder, Service, Task, Timestamp};
 use std::{cell::OnceCell, time::Duration};
 
 /// How long a task may take to end beyond its grace period before its replacement starts anyway.
@@ -79,7 +79,11 @@ fn start_ready(
             decision.wait(service.id, slot.key);
             continue;
         }
-        let predecessors = slot.tasks.iter().filter(|other| other.id != task.id);
+        // A task that starts beside a running one need not wait for an older one, which may drain for hours.
+        let overlaps = task.spec.update.order == RolloutOrder::StartFirst
+            && task.owner.is_none()
+            && slot.live().any(|other| runs(state, other));
+        let predecessors = slot.tasks.iter().filter(|other| other.id != task.id && !overlaps);
         let waits_until = predecessors.filter_map(|other| blocks_until(state, task, other)).max();
         let mut at =
             waits_until.max(restart::starts_at(service, task, moment)).max(delay(state, task, moment));
@@ -102,8 +106,8 @@ fn start_ready(
     }
 }
 
-/// Until when a task waits for another one of its slot to end; `None` if it does not.
-fn blocks_until(state: &State, task: &Task, other: &Task) -> Option<Timestamp> {
+/// Returns until when a task waits for another one of its slot to end; `None` if it does not.
+pub(crate) fn blocks_until(state: &State, task: &Task, other: &Task) -> Option<Timestamp> {
     let is_ending =
         !is_live(other) && holds_node(other) && !is_lost(state, other) && !is_fenced(state, other);
     is_ending.then(|| task.created_at + stop_time(state, other).saturating_add(OLD_TASK_WAIT))
@@ -141,6 +145,12 @@ fn stop_replaced(
         task.id != heir.id && is_over && !is_kept(task) && !is_awaited(task) && !is_substitute(task)
     };
     for task in slot.live().filter(is_replaced) {
+        if is_current(heir) && is_standby(state, service, task) {
+            // The end of a release does not put the slot in scope.
+            decision.lacking.insert(service.id);
+            decision.wait(service.id, slot.key);
+            continue;
+        }
         let stop = Change::SetDesired { task: task.id, desired: DesiredState::Shutdown };
         // The heir may fail at the same moment.
         decision.propose([as_seen(heir)].into_iter().chain(unchanged(service)), [stop]);

@@ -30,11 +30,17 @@ pub mod replicated;
 pub mod restart;
 mod single_writer;
 mod spare_capacity;
+mod standby;
 pub mod start_order;
 pub mod taints;
 
 use crate::{
-    queries::{placement, replication::awaits_switchover, slots::SlotTasks, taints::expels},
+    queries::{
+        placement,
+        replication::awaits_switchover,
+        slots::{SlotTasks, age},
+        taints::expels,
+    },
     state::{
         Change, NewTask, State,
         derived::{
@@ -141,7 +147,14 @@ pub(crate) fn replace(
     let kept = match order {
         RolloutOrder::StartFirst => {
             let running = slot.live().filter(|task| runs(state, task));
-            running.max_by_key(|task| task.status.is_ready()).map(|task| task.id)
+            // Any other version was superseded before it had passed.
+            let is_wanted = |task: &Task| {
+                task.task_version == service.task_version
+                    || service.previous.as_ref().is_some_and(|it| it.task_version == task.task_version)
+            };
+            running
+                .max_by_key(|task| (task.status.is_ready(), is_wanted(task), age(task)))
+                .map(|task| task.id)
         }
         RolloutOrder::StopFirst => None,
     };

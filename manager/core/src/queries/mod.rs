@@ -17,3 +17,4 @@ pub mod placement;
 pub(crate) mod replication;
 pub(crate) mod slots;
 pub mod taints;
+pub(crate) mod watched_image;

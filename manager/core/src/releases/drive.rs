@@ -1,17 +1,19 @@
 //! The leader's loop over running releases.
 
 use super::{
+    Started,
     batch::{self, Batch},
-    order,
-    rollback::rollback_except,
-    route_check,
+    order, rollback, route_check,
     verdict::{self, Verdict},
 };
 use crate::{
     Decision, authz,
     decision::unchanged,
     moment::Moment,
-    requests::stack::{Applied, NewIds},
+    requests::{
+        safe_rollback::holds_newer_data,
+        stack::{Applied, NewIds},
+    },
     stacks,
     state::{
         Change, Expect, ObjectId, State, Transaction,
@@ -19,8 +21,8 @@ use crate::{
         records::releases::{Failure, Origin, Outcome, Phase, Progress, Release, RouteCheck},
     },
 };
-use proto::model::{IdSource, Name, Stack, Timestamp};
-use std::{collections::BTreeSet, time::Duration};
+use proto::model::{IdSource, Name, Service, Stack, Timestamp};
+use std::{collections::BTreeMap, time::Duration};
 
 /// How long tasks must stay ready if no rollout monitors them, unless `monitor` is shorter. One that cannot start exits sooner.
 const STABLE: Duration = Duration::from_secs(1);
@@ -154,7 +156,7 @@ impl Driver<'_> {
 
     /// Ends the release, and starts the rollback that it asked for.
     fn fail(&self, name: &Name, reason: String, ids: &mut dyn IdSource) -> Transaction {
-        let Self { state, stack, release, moment } = *self;
+        let Self { state, release, moment, .. } = *self;
         let mut failure = Failure { service: name.clone(), reason, task: None, rolled_back_by: None };
         let mut transaction = Transaction::default();
         if let Some(service) = state.service_named(name).filter(|_| !release.withholds(name)) {
@@ -165,35 +167,17 @@ impl Driver<'_> {
                 transaction.changes = verdict::stop_step(state, service, &failure.reason, moment.now);
             }
         }
-        if release.options.rollback_on_failure
-            && let Some(writer) = route_check::unprobed_writer(state, release)
-        {
-            failure.reason += &format!(
-                "; the stack was not rolled back: {writer} has no health check, and may be importing or recovering data"
-            );
-        } else if release.options.rollback_on_failure {
-            let origin =
-                Origin { message: format!("release {} failed", release.number), ..release.origin.clone() };
-            let kept: BTreeSet<Name> = stacks::services_of(state, stack)
-                .filter(|it| !verdict::runs_once(&release.spec, &it.spec) && has_starting_writer(state, it))
-                .map(|it| it.spec.name.clone())
-                .collect();
-            let started = rollback_except(state, stack, None, &kept, origin, ids, moment.now)
-                .map_err(|error| error.to_string());
-            match started.and_then(|started| self.authorize(&started.whole).map(|()| started)) {
-                Ok(started) => {
+        if release.options.rollback_on_failure {
+            match self.roll_back(name, ids) {
+                Ok((started, kept)) => {
                     failure.rolled_back_by = started.release;
-                    for writer in &kept {
-                        failure.reason += &format!(
-                            "; the rollback skips {writer}, which may be importing or recovering data"
-                        );
+                    for (service, why) in kept {
+                        failure.reason += &format!("; the rollback skips {service}, which {why}");
                     }
                     transaction.expect.extend(started.transaction.expect);
                     transaction.changes.extend(started.transaction.changes);
                 }
-                Err(cause) => {
-                    failure.reason = format!("{}; the stack was not rolled back: {cause}", failure.reason)
-                }
+                Err(cause) => failure.reason += &format!("; the stack was not rolled back: {cause}"),
             }
         }
         let user = release.origin.user.as_ref().and_then(|(id, _)| state.user(*id));
@@ -202,6 +186,66 @@ impl Driver<'_> {
         }
         let end = Some((moment.now, Outcome::Failed(failure)));
         self.with_progress(transaction, Progress { end, ..release.progress.clone() })
+    }
+
+    /// Returns the rollback after the failure of a service, and the services that it skips with the reasons.
+    fn roll_back(
+        &self,
+        failed: &Name,
+        ids: &mut dyn IdSource,
+    ) -> Result<(Started, BTreeMap<Name, &'static str>), String> {
+        let Self { state, stack, release, moment } = *self;
+        if release
+            .spec
+            .services
+            .iter()
+            .any(|one| one.spec.name == *failed && one.spec.update.forbids_rollback())
+        {
+            return Err(format!("{failed} has its own failure_action"));
+        }
+        if !release.withholds(failed) && state.service_named(failed).is_none_or(|it| it.removing) {
+            return Err(format!("that would create {failed} again"));
+        }
+        if let Some(writer) = route_check::unprobed_writer(state, release) {
+            return Err(format!("{writer} has no health check, and may be importing or recovering data"));
+        }
+        let target = rollback::target(state, stack, None).map_err(|error| error.to_string())?;
+        let why_kept = |service: &Service| {
+            let restored = target.spec.services.iter().find(|one| one.spec.name == service.spec.name);
+            if verdict::runs_once(&release.spec, &service.spec) {
+                None
+            } else if has_starting_writer(state, service) {
+                Some("may be importing or recovering data")
+            } else {
+                holds_newer_data(state, service, &restored?.spec)
+                    .then_some("has data that the old version may lack or not read")
+            }
+        };
+        let kept: BTreeMap<Name, &'static str> = stacks::services_of(state, stack)
+            .filter_map(|it| Some((it.spec.name.clone(), why_kept(it)?)))
+            .collect();
+        let cause = format!("release {} failed", release.number);
+        let origin = Origin { message: cause.clone(), ..release.origin.clone() };
+        // A service that the release never reached keeps what users have changed by command.
+        let untouched = release
+            .progress
+            .services
+            .keys()
+            .filter(|name| release.withholds(name) && target.number + 1 == release.number);
+        let skipped = kept.keys().chain(untouched).cloned().collect();
+        let mut started = rollback::restore(state, stack, target, &skipped, origin, ids, moment.now)
+            .map_err(|error| error.to_string())?;
+        self.authorize(&started.whole)?;
+        for change in &mut started.transaction.changes {
+            if let Change::PutService(restored) = change
+                && restored.spec.name == *failed
+                && state.service(restored.id).is_some_and(|it| it.task_version != restored.task_version)
+                && let Some(rollout) = &mut restored.rollout
+            {
+                rollout.cause = Some(cause.clone());
+            }
+        }
+        Ok((started, kept))
     }
 
     /// Checks changes against the current permissions of the release's user.

@@ -13,8 +13,8 @@ use crate::{
     },
 };
 use proto::model::{
-    Content, IdSource, Name, PayloadKind, PayloadName, Problems, RolloutConfig, RolloutOrder, RolloutState,
-    Service, Stack, StackSpec, Timestamp,
+    Content, IdSource, Name, Payload, PayloadKind, PayloadName, Problems, RolloutConfig, RolloutOrder,
+    RolloutState, Service, Stack, StackSpec, Timestamp,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -52,20 +52,19 @@ pub fn rollback(
     ids: &mut dyn IdSource,
     now: Timestamp,
 ) -> Result<Started, RollbackError> {
-    rollback_except(state, stack, to, &BTreeSet::new(), origin, ids, now)
+    restore(state, stack, target(state, stack, to)?, &BTreeSet::new(), origin, ids, now)
 }
 
 /// Like [`rollback`], but neither changes nor removes the services in `kept`.
-pub(super) fn rollback_except(
+pub(super) fn restore(
     state: &State,
     stack: &Stack,
-    to: Option<u64>,
+    target: &Release,
     kept: &BTreeSet<Name>,
     origin: Origin,
     ids: &mut dyn IdSource,
     now: Timestamp,
 ) -> Result<Started, RollbackError> {
-    let target = target(state, stack, to)?;
     let ids = NewIds::draw(&target.spec, ids);
     let spec = with_current_ids(state, target, &ids);
     let run_once = spec.services.iter().filter(|one| verdict::runs_once(&spec, &one.spec));
@@ -109,14 +108,19 @@ pub(super) fn rollback_except(
     Ok(start::started(state, whole, transaction, release))
 }
 
-fn target<'a>(state: &'a State, stack: &Stack, to: Option<u64>) -> Result<&'a Release, RollbackError> {
+/// Returns release `to`, or the last successful one before the latest and its restarts.
+pub(super) fn target<'a>(
+    state: &'a State,
+    stack: &Stack,
+    to: Option<u64>,
+) -> Result<&'a Release, RollbackError> {
     let (mut releases, name) = (state.releases(stack.id).iter().rev(), stack.spec.name.clone());
     let Some(number) = to else {
-        return releases
-            .skip(1)
-            .map(Arc::as_ref)
-            .find(|it| it.has_succeeded())
-            .ok_or(RollbackError::NoPrevious(name));
+        let deployed = releases.next().filter(|it| it.has_succeeded() && it.restores.is_none());
+        let is_restart =
+            |it: &Release| deployed.is_some_and(|new| (&new.spec, &new.payloads) == (&it.spec, &it.payloads));
+        let succeeded = releases.map(Arc::as_ref).filter(|it| it.has_succeeded());
+        return succeeded.min_by_key(|it| is_restart(it)).ok_or(RollbackError::NoPrevious(name));
     };
     match releases.find(|it| it.number == number) {
         Some(release) if release.has_succeeded() => Ok(release),
@@ -148,6 +152,7 @@ fn with_current_ids(state: &State, release: &Release, ids: &NewIds) -> StackSpec
     spec
 }
 
+/// Returns the contents for a rollback to `release`.
 fn contents(state: &State, stack: &Stack, release: &Release) -> Result<Vec<Content>, RollbackError> {
     let content = |(id, version)| {
         let payload = state.payload(id).or_else(|| state.history(stack.id)?.pruned.get(&id))?;
@@ -156,11 +161,29 @@ fn contents(state: &State, stack: &Stack, release: &Release) -> Result<Vec<Conte
     let payloads = release.spec.payloads.iter().zip(&release.payloads);
     payloads
         .map(|(spec, recorded)| {
-            recorded
-                .and_then(content)
+            let secret =
+                state.payload_named(spec.kind, &spec.name).filter(|_| spec.kind == PayloadKind::Secret);
+            let accepted = secret.and_then(|it| content((it.id, accepted_version(state, stack, it))));
+            accepted
+                .or_else(|| recorded.and_then(content))
                 .ok_or_else(|| RollbackError::PayloadGone(spec.kind, spec.name.clone(), release.number))
         })
         .collect()
+}
+
+/// Returns the version of a secret that a rollback uses: the newest, unless an unsuccessful release made it. An older one may have
+/// been revoked.
+fn accepted_version(state: &State, stack: &Stack, secret: &Payload) -> u64 {
+    let with = |version: u64| {
+        let releases = state.releases(stack.id).iter();
+        releases.filter(move |release| release.payloads.contains(&Some((secret.id, version))))
+    };
+    let is_rejected =
+        |version: u64| with(version).next().is_some() && !with(version).any(|it| it.has_succeeded());
+    let newest = secret.newest();
+    let is_from_release = with(newest).any(|release| release.created_at == secret.updated_at);
+    let accepted = secret.editions.keys().copied().rfind(|version| !is_rejected(*version));
+    accepted.filter(|_| is_from_release).unwrap_or(newest)
 }
 
 /// Returns the services that later releases created, except for steps and jobs that are running.

@@ -63,8 +63,13 @@ pub fn deploy(
     ids: &NewIds,
     now: Timestamp,
 ) -> Result<Started, Problems> {
-    let Deployment { spec, contents, logins, origin, options, replaced, snapshot } = deployment;
+    let Deployment { spec, contents, logins, origin, mut options, replaced, snapshot } = deployment;
     let known = state.stack_named(&spec.name);
+    // A stack without releases gets a baseline.
+    options.rollback_on_failure &= known.is_some_and(|stack| {
+        let releases = state.releases(stack.id);
+        releases.is_empty() || releases.iter().any(|it| it.has_succeeded())
+    });
     let latest = known.and_then(|stack| state.latest_release(stack.id));
     let selection = Selection {
         reruns: &reruns(state, &spec, latest, options) | &replaced,

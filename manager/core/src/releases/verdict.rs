@@ -2,7 +2,7 @@
 
 use super::order;
 use crate::{
-    queries::{conditions, dependencies::is_reverted},
+    queries::{conditions, dependencies::is_reverted, slots::Slots},
     state::{Change, State},
 };
 use proto::model::{
@@ -17,6 +17,8 @@ const STEP_ATTEMPTS: u32 = 3;
 /// The consecutive failures after which a long-running service fails its release. With the default restart delay they take over
 /// a minute, which lets an undeclared dependency start.
 const SERVICE_ATTEMPTS: u32 = 5;
+/// The same for tasks that nodes cannot even prepare.
+const REJECTIONS: usize = 3;
 
 /// The state of a service within a release.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -126,6 +128,8 @@ fn judge_service(state: &State, service: &Service, since: Timestamp) -> Verdict 
         && last_failed_task(state, service, since).is_some()
     {
         Verdict::Failed(format!("its task failed {SERVICE_ATTEMPTS} times"))
+    } else if is_rejected(state, service, since) {
+        Verdict::Failed(format!("its task was rejected {REJECTIONS} times"))
     } else if service.spec.mode == ServiceMode::Global
         && !current_tasks(state, service).any(Task::is_runnable)
     {
@@ -138,6 +142,15 @@ fn judge_service(state: &State, service: &Service, since: Timestamp) -> Verdict 
 
 fn current_tasks<'a>(state: &'a State, service: &'a Service) -> impl Iterator<Item = &'a Task> {
     state.tasks_of(service.id).map(Arc::as_ref).filter(|task| task.task_version == service.task_version)
+}
+
+/// Returns whether a slot without a running task has had too many rejected ones from `since` on.
+fn is_rejected(state: &State, service: &Service, since: Timestamp) -> bool {
+    Slots::made_of(state.tasks_of(service.id).filter(|it| it.created_at >= since)).iter().any(|slot| {
+        let states = || slot.tasks.iter().map(|task| task.status.state);
+        states().filter(|it| *it == TaskState::Rejected).count() >= REJECTIONS
+            && !states().any(|it| matches!(it, TaskState::Starting | TaskState::Running))
+    })
 }
 
 fn has_failed(task: &Task) -> bool {

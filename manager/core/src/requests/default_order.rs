@@ -2,24 +2,44 @@
 //!
 //! It is resolved in the wire spec, because the model does not distinguish an unspecified order from stop-first.
 
+use crate::state::State;
 use proto::{
-    model::{RolloutConfig, RolloutOrder, ServiceSpec, anonymous_volumes::FROM_IMAGE},
-    wire::{self, mount::Kind, published_port, rollout_config::Order, service_spec::Mode},
+    model::{RolloutConfig, anonymous_volumes::FROM_IMAGE, known_stores::is_known_store},
+    wire::{self, mount::Kind, probe, published_port, rollout_config::Order, service_spec::Mode},
 };
 
-/// Makes a stateless routed service update start-first, and a service that updates start-first roll back so too. An existing
-/// service, whose spec is `present`, keeps a stop-first order.
-pub fn resolve(present: Option<&ServiceSpec>, spec: &mut wire::ServiceSpec) {
+/// Makes a stateless service update start-first if its readiness is known and its traffic can be shifted, and a service that updates
+/// start-first roll back so too. Also drops the mark of an explicit pause, if the cluster cannot store it yet.
+pub fn resolve(state: &State, spec: &mut wire::ServiceSpec) {
     let applies = matches!(spec.mode, None | Some(Mode::Replicated(_)));
-    let starts_first = |config: &RolloutConfig| config.order == RolloutOrder::StartFirst;
 
     let is_routed = spec.routes.iter().flat_map(|routes| &routes.list).any(|route| route.port > 0);
-    let update = is_routed && can_overlap(spec) && present.is_none_or(|it| starts_first(&it.update));
+    let update = (is_routed || is_probed_server(spec)) && can_overlap(spec);
     set_default(&mut spec.update, applies && update);
 
-    let rollback = spec.update.is_some_and(|update| update.order() == Order::StartFirst)
-        && present.is_none_or(|it| starts_first(&it.rollback) || !starts_first(&it.update));
+    let rollback = spec.update.is_some_and(|update| update.order() == Order::StartFirst);
     set_default(&mut spec.rollback, applies && rollback);
+
+    if let Some(update) = &mut spec.update {
+        update.pause_is_explicit &= state.has_default_rollbacks();
+    }
+}
+
+/// Returns whether a service has a health check and a TCP ingress port, uses no device, and is no known store.
+fn is_probed_server(spec: &wire::ServiceSpec) -> bool {
+    let Some(task) = &spec.task else { return false };
+    let Some(container) = &task.container else { return false };
+    let check = container.health.as_ref().and_then(|probe| probe.kind.as_ref());
+    let is_tcp = |port: &wire::PublishedPort| {
+        matches!(port.protocol(), published_port::Protocol::Unspecified | published_port::Protocol::Tcp)
+    };
+    let targets = spec.ports.iter().filter_map(|port| u16::try_from(port.target).ok());
+    check.is_some_and(|kind| !matches!(kind, probe::Kind::Disabled(_)))
+        && spec.ports.iter().any(is_tcp)
+        && task.generic.is_empty()
+        && task.devices.is_empty()
+        && container.confinement.as_ref().is_none_or(|it| it.devices.is_empty())
+        && !is_known_store(&container.image, targets)
 }
 
 /// Returns whether two tasks of a slot would share no writable mount, host port or address.
@@ -52,8 +72,11 @@ fn set_default(config: &mut Option<wire::RolloutConfig>, starts_first: bool) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{ServiceBuilder, service};
-    use RolloutOrder::{StartFirst, StopFirst};
+    use crate::testing::{ServiceBuilder, TestHarness, service};
+    use proto::model::{
+        RolloutOrder::{self, StartFirst, StopFirst},
+        ServiceSpec,
+    };
 
     fn routed() -> ServiceBuilder {
         service("web").route("shop.test", 80)
@@ -63,8 +86,8 @@ mod tests {
         wire::ServiceSpec { update: None, rollback: None, ..wire::ServiceSpec::from(&service.build()) }
     }
 
-    fn resolved(present: Option<&ServiceSpec>, mut spec: wire::ServiceSpec) -> ServiceSpec {
-        resolve(present, &mut spec);
+    fn resolved(mut spec: wire::ServiceSpec) -> ServiceSpec {
+        resolve(&TestHarness::new().state, &mut spec);
         spec.try_into().unwrap()
     }
 
@@ -74,29 +97,42 @@ mod tests {
 
     #[test]
     fn a_new_routed_service_starts_first_until_it_gets_a_volume() {
-        let new = resolved(None, without_order(routed()));
+        let new = resolved(without_order(routed()));
         assert_eq!(orders(&new), [StartFirst; 2]);
-        assert_eq!(resolved(Some(&new), without_order(routed())), new);
-        assert_eq!(resolved(Some(&new), (&new).into()), new);
+        assert_eq!(resolved((&new).into()), new);
         let stateful = ServiceSpec { task: routed().volume("data").build().task, ..new.clone() };
-        assert_eq!(orders(&resolved(Some(&new), (&stateful).into())), [StopFirst; 2]);
+        assert_eq!(orders(&resolved((&stateful).into())), [StopFirst; 2]);
     }
 
     #[test]
     fn other_services_and_explicit_orders_stay_stop_first() {
         for other in [service("web"), routed().volume("data"), routed().host_port(81), routed().global()] {
-            assert_eq!(orders(&resolved(None, without_order(other))), [StopFirst; 2]);
+            assert_eq!(orders(&resolved(without_order(other))), [StopFirst; 2]);
         }
         let existing = routed().build();
-        assert_eq!(orders(&resolved(Some(&existing), without_order(routed()))), [StopFirst; 2]);
-        assert_eq!(orders(&resolved(None, (&existing).into())), [StopFirst; 2]);
+        assert_eq!(orders(&resolved((&existing).into())), [StopFirst; 2]);
     }
 
     #[test]
-    fn a_rollback_follows_an_explicit_update_order_unless_that_changes_an_unchanged_service() {
-        let existing = service("web").update(|config| config.order = StartFirst).build();
-        let request = wire::ServiceSpec { rollback: None, ..wire::ServiceSpec::from(&existing) };
-        assert_eq!(orders(&resolved(None, request.clone())), [StartFirst; 2]);
-        assert_eq!(orders(&resolved(Some(&existing), request)), [StartFirst, StopFirst]);
+    fn a_rollback_follows_an_explicit_update_order() {
+        let explicit = service("web").update(|config| config.order = StartFirst).build();
+        let request = wire::ServiceSpec { rollback: None, ..wire::ServiceSpec::from(&explicit) };
+        assert_eq!(orders(&resolved(request)), [StartFirst; 2]);
+    }
+
+    #[test]
+    fn a_health_check_and_an_ingress_port_start_first_without_data_devices_or_a_database() {
+        let web = || service("web").ingress_port(8080);
+        let probed = |service| {
+            let mut spec = without_order(service);
+            let health = wire::Probe { kind: Some(probe::Kind::Shell("true".into())), ..Default::default() };
+            spec.task.as_mut().unwrap().container.as_mut().unwrap().health = Some(health);
+            orders(&resolved(spec))
+        };
+        assert_eq!(probed(web()), [StartFirst; 2]);
+        assert_eq!(orders(&resolved(without_order(web()))), [StopFirst; 2]);
+        for other in [service("web"), web().volume("data"), web().generic("gpu", 1), web().image("redis:7")] {
+            assert_eq!(probed(other), [StopFirst; 2]);
+        }
     }
 }

@@ -33,6 +33,7 @@ pub mod questions;
 pub mod registry_login;
 mod reservations;
 mod route;
+pub mod safe_rollback;
 pub mod service;
 pub mod stack;
 mod stack_addresses;

@@ -41,6 +41,8 @@ pub(super) fn add(harness: &mut TestHarness) {
     harness.edit_cluster(|cluster| cluster.spec.data_path.is_encryption_declined = true);
     let mut web = Service::clone(harness.state.service_named(&name("web")).unwrap());
     Arc::make_mut(&mut web.spec).ports[0].is_filtered = true;
+    Arc::make_mut(&mut web.spec).update.pause_is_explicit = true;
+    web.rollout.as_mut().unwrap().rolls_back = true;
     harness.change(Change::PutService(Box::new(web)));
     let mut shop = Stack::clone(harness.state.stack_named(&name("shop")).unwrap());
     Arc::make_mut(&mut shop.spec).variables = variables();
@@ -50,7 +52,9 @@ pub(super) fn add(harness: &mut TestHarness) {
 
 pub(super) fn assert_present(state: &State) {
     assert!(state.cluster().unwrap().spec.data_path.is_encryption_declined);
-    assert!(state.service_named(&name("web")).unwrap().spec.ports[0].is_filtered);
+    let web = state.service_named(&name("web")).unwrap();
+    assert!(web.spec.ports[0].is_filtered && web.spec.update.pause_is_explicit);
+    assert!(web.rollout.as_ref().unwrap().rolls_back);
     assert_eq!(state.stack_named(&name("shop")).unwrap().spec.variables, variables());
     assert_eq!(Source { revision: 0, ..state.source(&name("removed")).unwrap().clone() }, source());
 }

@@ -37,6 +37,11 @@ impl State {
         self.has_level(SINGLE_COPY_LEVEL)
     }
 
+    /// Returns whether the cluster's feature level records which updates roll back by default.
+    pub fn has_default_rollbacks(&self) -> bool {
+        self.has_level(SINGLE_COPY_LEVEL)
+    }
+
     /// Returns whether the cluster's feature level has volume records.
     pub(super) fn records_volumes(&self) -> bool {
         self.has_level(VOLUMES_LEVEL)

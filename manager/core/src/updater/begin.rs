@@ -179,6 +179,7 @@ pub(super) fn begun(state: RolloutState, cause: Option<String>, now: Timestamp) 
         stuck_since: None,
         reason: None,
         awaits_responses: false,
+        rolls_back: false,
     }
 }
 

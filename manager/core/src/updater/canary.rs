@@ -4,7 +4,7 @@
 //! that is added, is of that spec, so a new program does not come in by the back door.
 
 use crate::state::derived::services::holds_back;
-use proto::model::{EdgeCanary, RolloutState, Service};
+use proto::model::{EdgeCanary, Rollout, RolloutState, Service};
 
 /// How many slots may have the new spec; `None` if all may.
 pub(super) fn limit(service: &Service) -> Option<usize> {
@@ -22,16 +22,19 @@ pub fn edge_canary(service: &Service) -> Option<EdgeCanary> {
     }
 }
 
-/// Returns a weight of zero for weighted canaries that are being rolled back. Without it they would get a full share of the requests
-/// until they are replaced.
+/// Returns a weight of zero for a failed version or weighted canaries that are being rolled back. Without it they would get a full
+/// share of the requests until they are replaced.
 fn withdrawn(service: &Service) -> Option<EdgeCanary> {
-    let state = service.rollout.as_ref()?.state;
+    let Rollout { state, cause, .. } = service.rollout.as_ref()?;
     let replaced = service.revisions.last()?;
     let (update, rollout) = (&replaced.spec.update, replaced.rollout.as_ref()?);
-    let is_withdrawn = matches!(state, RolloutState::RollingBack | RolloutState::RollbackPaused)
+    let is_canary = matches!(state, RolloutState::RollingBack | RolloutState::RollbackPaused)
         && update.canary_weight.is_some()
         && rollout.state.is_unsettled()
-        && !rollout.promoted
-        && replaced.task_version != service.task_version;
+        && !rollout.promoted;
+    // Fewer than half of the slots could not carry the whole load. A standby counts as one.
+    let good = rollout.counts.total.saturating_sub(rollout.counts.done).max(1);
+    let has_failed = state.in_progress() && cause.is_some() && good >= rollout.counts.total.div_ceil(2);
+    let is_withdrawn = (is_canary || has_failed) && replaced.task_version != service.task_version;
     is_withdrawn.then_some(EdgeCanary { task_version: replaced.task_version, weight: 0 })
 }

@@ -4,9 +4,11 @@
 //! stop-first update of one replica has no old task left to compare with. The counts are not replicated. A new leader starts from
 //! zero, and takes the old tasks to have had no errors if none of them is left.
 
-use super::{judge::WRITER_KEPT, revisions, view::View, watched_image::failure_action};
-use crate::state::{
-    Change, Expect, ObjectId, State, Transaction, derived::health_grace::has_starting_writer,
+use super::{judge::WRITER_KEPT, revisions, view::View};
+use crate::{
+    Decision,
+    queries::watched_image::failure_action,
+    state::{Change, Expect, ObjectId, State, Transaction, derived::health_grace::has_starting_writer},
 };
 use proto::model::{
     FailureAction, Rollout, RolloutConfig, RolloutState, Service, ServiceId, SlotProgress, Timestamp,
@@ -22,6 +24,9 @@ pub(crate) const RESPONSES_MIN: u64 = 20;
 
 /// The minimum number of errors of the new tasks for a failure.
 const ERRORS_MIN: u64 = 5;
+
+/// The number of errors that suffices before there are [`RESPONSES_MIN`] responses.
+const ERRORS_EARLY: u64 = RESPONSES_MIN / 2;
 
 /// The number of standard errors by which the new share must exceed the old one. It is high because the test is repeated with every
 /// report.
@@ -201,14 +206,31 @@ impl Responses {
 
 /// Returns the time until which an update whose slots are all done still waits for responses, if it does.
 pub(super) fn awaited_until(view: &View<'_>) -> Option<Timestamp> {
-    let moment = view.moment;
-    let slots = view.rollout.awaits_responses.then(|| view.begun())?;
-    let done_at = slots.keys().filter_map(|slot| match slots.get(slot)? {
-        SlotProgress::Done { at, .. } => Some(at),
+    let until = view.rollout.awaits_responses.then(|| ends_of_monitoring(view).into_iter().max())??;
+    (until > view.moment.now).then_some(until)
+}
+
+/// Returns whether an update replaces no further slot, because the responses of its first new tasks are not judged yet.
+pub(super) fn holds_batches(view: &View<'_>, decision: &mut Decision) -> bool {
+    if !view.rollout.awaits_responses {
+        return false;
+    }
+    match ends_of_monitoring(view).into_iter().min() {
+        Some(until) if until <= view.moment.now => false,
+        until => {
+            until.into_iter().for_each(|at| decision.wake(at));
+            true
+        }
+    }
+}
+
+/// Returns, for each slot that is done, the time at which its extended monitor period ends.
+fn ends_of_monitoring(view: &View<'_>) -> Vec<Timestamp> {
+    let end = |progress: &SlotProgress| match *progress {
+        SlotProgress::Done { at, .. } => Some(view.moment.due(at + EXTRA_MONITOR, EXTRA_MONITOR)),
         _ => None,
-    });
-    let until = moment.due(done_at.max()? + EXTRA_MONITOR, EXTRA_MONITOR);
-    (until > moment.now).then_some(until)
+    };
+    view.begun().iter().filter_map(|(_, progress)| end(progress)).collect()
 }
 
 fn is_relevant(service: &Service, task_version: u64) -> bool {
@@ -230,7 +252,8 @@ fn judged_update(service: &Service) -> Option<&Rollout> {
 /// Returns whether the share of errors has risen by more than `max_rise` percentage points, and by more than chance.
 pub(crate) fn has_risen(new: Responses, old: Responses, max_rise: u8) -> bool {
     let rise = new.percent() - old.percent();
-    if new.total < RESPONSES_MIN || new.errors < ERRORS_MIN || rise <= f64::from(max_rise) {
+    let errors_min = if new.total < RESPONSES_MIN { ERRORS_EARLY } else { ERRORS_MIN };
+    if new.errors < errors_min || rise <= f64::from(max_rise) {
         return false;
     }
     // The two-proportion z-test. Without it, a service that always has many errors would fail most updates by sampling noise.

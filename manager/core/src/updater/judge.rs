@@ -1,6 +1,7 @@
 //! What is done when too many slots of a rollout have failed.
 
-use super::{revisions, view::View, watched_image::failure_action};
+use super::{revisions, view::View};
+use crate::queries::watched_image::failure_action;
 use crate::state::{
     Change, State,
     derived::{health_grace::has_starting_writer, tasks::is_live},

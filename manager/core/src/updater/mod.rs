@@ -51,7 +51,6 @@ mod slot;
 #[cfg(test)]
 mod tests;
 mod view;
-pub(crate) mod watched_image;
 
 pub use begin::{begin_side_update, begin_update, new_service, with_previous_spec};
 pub use canary::edge_canary;

@@ -1,9 +1,7 @@
 //! Revisions: keeping the specs that a service had, and going back to one.
 
-use super::{
-    begin::{as_large, begun, present_of},
-    watched_image::gone_back,
-};
+use super::begin::{as_large, begun, present_of};
+use crate::queries::watched_image::gone_back;
 use proto::model::{PortMode, PublishedPort};
 use proto::{
     convert::registry_of,

@@ -7,7 +7,10 @@
 
 use crate::{
     moment::Moment,
-    orchestrator::{handover::late_at, replace},
+    orchestrator::{
+        handover::{blocks_until, late_at},
+        replace,
+    },
     queries::{
         failover::is_substitute,
         followers,
@@ -129,7 +132,7 @@ impl Observer<'_> {
             }
             TaskState::Shutdown | TaskState::Orphaned => self.follow(slot, tried),
             _ if task.is_active_preflight() && is_outdated(slot, self.service) => {
-                self.follow(slot, tried).or_else(|| Some(self.wait(task, tried)))
+                self.follow(slot, tried).or_else(|| Some(self.wait(slot, task, tried)))
             }
             // Replaced because of its node, not because of itself.
             _ if task.desired > DesiredState::Running => self.follow(slot, tried),
@@ -140,7 +143,7 @@ impl Observer<'_> {
             TaskState::Running if runs.is_some() || followers::are_ready(self.state, task) => {
                 Some(self.watch(task, runs.unwrap_or(self.moment.now)))
             }
-            _ => Some(self.wait(task, tried)),
+            _ => Some(self.wait(slot, task, tried)),
         }
     }
 
@@ -158,13 +161,30 @@ impl Observer<'_> {
         let task = newest_current(slot, self.service)?;
         Some(match task.status.state {
             TaskState::Running => self.watch(task, self.moment.now),
-            _ => self.wait(task, tried),
+            _ => self.wait(slot, task, tried),
         })
     }
 
-    /// Waits for a task that does not run yet, as long as the deadline allows.
-    fn wait(&self, task: &Task, since: Timestamp) -> SlotProgress {
-        match late_at(self.config, since, self.moment).is_some_and(|at| at <= self.moment.now) {
+    /// Waits for a task that does not run yet, until the deadline. The time that its predecessors take to stop does not count.
+    fn wait(&self, slot: &SlotTasks<'_>, task: &Task, since: Timestamp) -> SlotProgress {
+        let now = self.moment.now;
+        let is_late = |since| late_at(self.config, since, self.moment).is_some_and(|at| at <= now);
+        // The stop of a predecessor does not put the slot in scope, so the start is only corrected when the deadline does.
+        if !is_late(since) {
+            return SlotProgress::Replacing { task: task.id, since };
+        }
+        let is_blocked = task.desired == DesiredState::Ready
+            && !slot.live().any(|other| other.status.state == TaskState::Running)
+            && slot
+                .tasks
+                .iter()
+                .any(|other| blocks_until(self.state, task, other).is_some_and(|at| at > now));
+        let stopped = slot.tasks.iter().filter(|other| {
+            other.task_version != task.task_version && other.status.state == TaskState::Shutdown
+        });
+        let since = stopped.map(|other| other.status.at).filter(|at| *at <= now).fold(since, Timestamp::max);
+        let since = if is_blocked { now } else { since };
+        match is_late(since) {
             true => SlotProgress::Done { at: self.moment.now, failed: true },
             false => SlotProgress::Replacing { task: task.id, since },
         }

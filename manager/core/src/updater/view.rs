@@ -1,7 +1,7 @@
 //! A rollout as it is now: what was begun, what is left, and how much more may be begun.
 
 use super::{
-    canary,
+    canary, error_rates,
     known::Unfinished,
     preflight::{self, Obstacle},
     slot::{self, Observer},
@@ -293,6 +293,9 @@ impl<'a> View<'a> {
         }
         let room = match self.config.parallelism {
             0 => usize::MAX,
+            parallelism if error_rates::holds_batches(self, decision) => {
+                (parallelism as usize).saturating_sub(self.tally.begun)
+            }
             parallelism => (parallelism as usize).saturating_sub(self.known.under_way.busy()),
         };
         let canaries = self.canaries.map(|canaries| canaries.saturating_sub(self.tally.begun));

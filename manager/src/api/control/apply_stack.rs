@@ -205,8 +205,12 @@ impl ControlService {
         let replaced = rest.replaced_services.iter().filter_map(|name| name.parse().ok()).collect();
         let snapshot =
             manager_core::backups::before_release(&state, stack.as_str(), Clock::wall(), &mut RandomIds);
-        let mut deployment =
-            Deployment { spec, contents, logins, origin, options: request.options, replaced, snapshot };
+        let mut options = request.options;
+        // An explicit pause that the cluster cannot store yet applies to the whole release.
+        let mut updates = request.spec.services.iter().filter_map(|one| one.spec.as_ref()?.update);
+        options.rollback_on_failure &=
+            state.has_default_rollbacks() || !updates.any(|it| it.pause_is_explicit);
+        let mut deployment = Deployment { spec, contents, logins, origin, options, replaced, snapshot };
         let started = loop {
             let started = deploy(&state, deployment.clone(), &ids, self.clock.now()).map_err(of_refusals)?;
             let known = deployment.replaced.len();

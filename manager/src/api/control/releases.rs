@@ -4,11 +4,12 @@ use super::{ControlService, stacks};
 use crate::{
     clock::{Clock, RandomIds},
     consensus::store::ProposeError,
-    rpc::status::{of_find, of_propose},
+    rpc::status::{of_find, of_propose, of_stack_denial},
 };
 use manager_core::{
     queries::find,
     releases::{self, RollbackError, Started},
+    requests::safe_rollback,
     sources,
     state::{
         State,
@@ -46,7 +47,7 @@ impl ControlService {
         &self,
         request: Request<RollbackStackRequest>,
     ) -> Result<ApplyStackResponse, Status> {
-        let RollbackStackRequest { stack, to, message } = request.into_inner();
+        let RollbackStackRequest { stack, to, message, force, dry_run } = request.into_inner();
         let (origin, to) = (self.origin(String::new(), message)?, (to > 0).then_some(to));
         self.refresh_unwritten(None).await?;
         loop {
@@ -66,10 +67,21 @@ impl ControlService {
                 _ => Status::failed_precondition(error.to_string()),
             })?;
             stacks::check_volumes(&state, &started.whole, &[])?;
+            if !force {
+                safe_rollback::check_volumes(&state, &started.transaction)
+                    .map_err(|error| Status::failed_precondition(error.to_string()))?;
+            }
             let source = sources::rolled_back(&state, &stack.spec.name, &started, Clock::wall());
             let Started { whole, mut transaction, release, .. } = started;
             transaction.changes.extend(source);
             self.check_route_secrets(&state, &transaction)?;
+            if dry_run {
+                if let Some(author) = self.store.author() {
+                    author.sign(&state, vec![transaction]).map_err(of_stack_denial)?;
+                }
+                let changes = whole.changes.iter().map(stacks::wire_change).collect();
+                return stacks::answer(self, &whole.state, &whole, None, &[], changes, Vec::new());
+            }
             if !transaction.changes.is_empty() {
                 match self.store.propose(transaction).await {
                     Ok(_) => info!(stack = %stack.id, "stack rolled back"),
@@ -162,6 +174,7 @@ pub(super) fn view(state: &State, release: &Release) -> wire::Release {
             .snapshot
             .map_or_else(|| release.origin.snapshot.clone(), manager_core::backups::snapshot_id),
         restores: release.restores.unwrap_or(0),
+        rollback_on_failure: release.options.rollback_on_failure,
         services: release.spec.services.iter().map(service).collect(),
         failure: failure.map(|failure| wire::ReleaseFailure {
             service: failure.service.to_string(),

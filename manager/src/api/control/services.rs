@@ -11,7 +11,7 @@ use manager_core::{
     cron,
     queries::{failover::is_lost_replica, find},
     requests::{
-        data, job, registry_login,
+        data, job, registry_login, safe_rollback,
         service::{self, Control},
     },
     state::{
@@ -106,7 +106,8 @@ impl ControlService {
         &self,
         request: Request<UpdateServiceRequest>,
     ) -> Result<wire::Service, Status> {
-        let UpdateServiceRequest { service: name, version, mut spec, registry_login } = request.into_inner();
+        let UpdateServiceRequest { service: name, version, mut spec, registry_login, rollback_on_failure } =
+            request.into_inner();
         let unprobed = self.refresh_for_update(&name, spec.as_ref()).await?;
         let image =
             spec.as_ref().and_then(|spec| Some(spec.task.as_ref()?.container.as_ref()?.image.clone()));
@@ -125,6 +126,9 @@ impl ControlService {
                 let updated = service::update(state, found, version, spec, self.clock.now());
                 let mut transaction = updated.map_err(of_service)?;
                 registry_login::give(state, &mut transaction, &login);
+                if rollback_on_failure {
+                    safe_rollback::arm(state, found, &mut transaction);
+                }
                 self.check_route_secrets(state, &transaction)?;
                 Ok(transaction)
             })
@@ -159,14 +163,30 @@ impl ControlService {
         &self,
         request: Request<RollbackServiceRequest>,
     ) -> Result<wire::Service, Status> {
-        let RollbackServiceRequest { service: name, revision, with_replicas, version } = request.into_inner();
-        let back = GoBack { to: (revision > 0).then_some(revision), with_replicas };
+        let RollbackServiceRequest {
+            service: name,
+            revision,
+            with_replicas,
+            version,
+            force,
+            includes_restarts,
+        } = request.into_inner();
         self.refresh_unwritten(None).await?;
         let roll_back = |state: &State, found: &Service| {
             if version > 0 {
                 service::check_version(found, version).map_err(of_service)?;
             }
+            let to = match revision {
+                0 if includes_restarts => None,
+                0 => safe_rollback::before_restarts(found),
+                revision => Some(revision),
+            };
+            let back = GoBack { to, with_replicas };
             let transaction = service::rollback(state, found, back, self.clock.now()).map_err(of_service)?;
+            if !force {
+                safe_rollback::check_volumes(state, &transaction)
+                    .map_err(|error| Status::failed_precondition(error.to_string()))?;
+            }
             self.check_route_secrets(state, &transaction).map(|()| transaction)
         };
         let id = self.change_service(&name, roll_back).await?;
@@ -299,7 +319,7 @@ pub(super) fn checked(
 ) -> Result<ServiceSpec, Status> {
     let mut spec = spec.ok_or_else(|| Status::invalid_argument("the request has no service"))?;
     spec.resolve_routes(present);
-    manager_core::requests::default_order::resolve(present, &mut spec);
+    manager_core::requests::default_order::resolve(state, &mut spec);
     let mut problems = Problems::default();
     addresses::find_networks(state, &mut spec, &mut problems);
     payload_uses::find(state, &mut spec, &mut problems);

@@ -129,7 +129,7 @@ pub(super) fn checked(
     for service in wanted.services.iter_mut().filter_map(|service| service.spec.as_mut()) {
         let present = service.name.parse::<Name>().ok().and_then(|name| state.service_named(&name));
         service.resolve_routes(present.map(|present| &*present.spec));
-        manager_core::requests::default_order::resolve(present.map(|it| &*it.spec), service);
+        manager_core::requests::default_order::resolve(state, service);
         let mut found = Problems::default();
         addresses::find_networks_or(state, &to_be_made, service, &mut found);
         stack_payloads::find(state, payloads, service, &mut found);

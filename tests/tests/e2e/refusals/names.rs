@@ -89,7 +89,7 @@ fn a_name_is_given_once_and_an_update_of_an_old_version_is_refused() -> Result<(
     let mut spec = seen.spec.context("a service has a spec")?;
     spec.labels.insert("second".into(), "yes".into());
     let update =
-        UpdateServiceRequest { service, version: seen.version, spec: Some(spec), registry_login: None };
+        UpdateServiceRequest { service, version: seen.version, spec: Some(spec), ..Default::default() };
     let stale = cluster.call(async { Ok(client.control().update_service(update).await) })?;
     let said = stale.err().context("an update of an old version was taken")?;
     super::says(

@@ -78,7 +78,12 @@ pub fn mistype_a_tag(shop: &Shop<'_>) -> Result<()> {
     shop.write("broken.yaml", MISTYPED_TAG)?;
     under_load(shop, || {
         let before = shop.tasks()?;
-        fail_release(shop, "mistyped-tag", &["-c", "broken.yaml"], "example-postgres:l")?;
+        fail_release(
+            shop,
+            "mistyped-tag",
+            &["-c", "broken.yaml", "--rollback-on-failure=false"],
+            "example-postgres:l",
+        )?;
         shop.shoal(&["stack", "rollback", "shop"])?;
         ensure!(shop.tasks()? == before, "the rollback replaced tasks that the release had kept");
         Ok(())

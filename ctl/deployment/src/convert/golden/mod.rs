@@ -51,7 +51,10 @@ fn convert(file: &str, text: &str) -> Option<Vec<String>> {
     let mut spec = loaded.map(|loaded| stack_spec(&loaded.project, "shop", &report));
     // 0.2 ignored kernel options, and the managers replace no task just to add them.
     for service in spec.iter_mut().flat_map(|spec| &mut spec.services) {
-        service.spec.as_mut()?.task.as_mut()?.container.as_mut()?.kernel = None;
+        let spec = service.spec.as_mut()?;
+        spec.task.as_mut()?.container.as_mut()?.kernel = None;
+        // It only decides whether a failed release is rolled back.
+        spec.update.iter_mut().chain(&mut spec.rollback).for_each(|it| it.pause_is_explicit = false);
     }
     report.errors().iter().for_each(|error| eprintln!("{error}"));
     spec.filter(|_| !report.has_errors()).map(|spec| flatten::stack(&spec))

@@ -188,6 +188,7 @@ impl UpdateConfig {
             canary_weight: self.canary_weight,
             max_error_rise: self.max_error_rise,
             order_is_default: false,
+            pause_is_explicit: false,
         }
     }
 }

@@ -50,9 +50,13 @@ impl News {
         now.tasks_since(before)
             .flat_map(|(was, is)| was.into_iter().chain(is))
             .for_each(|task| news.add(task));
-        // A service's routes decide which of its tasks are backends.
+        // A service's routes decide which of its tasks are backends, and its version which are replaced.
         for id in news.services.clone() {
-            if [before, now].iter().filter_map(|state| state.service(id)).any(|it| it.spec.is_routed()) {
+            let [was, is] = [before, now].map(|state| state.service(id));
+            let version = |it: &Arc<Service>| it.spec.uses_ingress_network().then_some(it.task_version);
+            if was.into_iter().chain(is).any(|it| it.spec.is_routed())
+                || was.and_then(version) != is.and_then(version)
+            {
                 now.tasks_of(id).for_each(|task| news.add(task));
             }
         }

@@ -3,10 +3,13 @@
 use super::{containers, news::Affected};
 use crate::{
     networks::{data_path, holds_in},
-    queries::{backends::is_backend, followers},
+    queries::{backends::is_backend, budget::serves, followers},
     state::{
         Map, State,
-        derived::{services::uses_network, tasks::holds_node},
+        derived::{
+            services::uses_network,
+            tasks::{holds_node, is_live},
+        },
         invariants::ports,
     },
 };
@@ -75,7 +78,8 @@ impl Table {
         self.draining.retain(|task, _| !endpoints.contains_key(task));
         let is_owner = state.service(id).is_some_and(|service| !state.followers_of(&service.spec).is_empty());
         let siblings = Vec::from_iter(endpoints.keys().copied().filter(|_| is_owner));
-        for &id in tasks.iter().chain(&siblings) {
+        let outdated = state.service(id).map(|it| outdated_beside(state, it, tasks)).unwrap_or_default();
+        for &id in tasks.iter().chain(&siblings).chain(&outdated) {
             endpoints.remove(&id);
             by_hand.remove(&id);
             let Some((task, found)) =
@@ -278,12 +282,39 @@ fn endpoint(state: &State, network: &Network, task: &Task) -> Option<NetworkEndp
     let task_version = (network.spec.ingress && is_backend(state, task)).then_some(task.task_version);
     let state = match task.desired {
         _ if task.status.state != TaskState::Running || !is_there => EndpointState::Idle,
-        DesiredState::Ready | DesiredState::Running if task.status.is_ready() => EndpointState::Serving,
+        DesiredState::Ready | DesiredState::Running
+            if task.status.is_ready() && !is_replaced(state, network, task) =>
+        {
+            EndpointState::Serving
+        }
         _ => EndpointState::Draining,
     };
     // Names are not resolved in the ingress network.
     let hostname = described.filter(|_| !network.spec.ingress).and_then(|node| hostname(task, node));
     Some(NetworkEndpoint { slot: task.slot, number, node, state, hostname, task_version })
+}
+
+/// Returns whether a task of the current version serves an outdated task's slot. A standby then gets no new connections.
+fn is_replaced(state: &State, network: &Network, task: &Task) -> bool {
+    let Some(service) = state.service(task.service) else { return false };
+    task.task_version != service.task_version
+        && service.spec.uses_ingress_network()
+        && state.tasks_in(service.id, task.slot).any(|heir| {
+            heir.task_version == service.task_version
+                && is_live(heir)
+                && serves(state, heir)
+                && number_of(heir, network).is_some()
+        })
+}
+
+/// Returns the tasks for which [`is_replaced`] may have changed with others.
+fn outdated_beside(state: &State, service: &Service, changed: &BTreeSet<TaskId>) -> BTreeSet<TaskId> {
+    if !service.spec.uses_ingress_network() {
+        return BTreeSet::new();
+    }
+    let slots = changed.iter().filter_map(|&id| state.task(id)).map(|task| task.slot);
+    let tasks = slots.flat_map(|slot| state.tasks_in(service.id, slot));
+    tasks.filter(|it| it.task_version != service.task_version && is_live(it)).map(|it| it.id).collect()
 }
 
 /// Takes the tasks whose followers are not ready out of the balancing, unless no other would be left. One failing application

@@ -1,6 +1,7 @@
 //! Every pass of the harness is that of a new leader.
 
 mod health_grace;
+mod rollbacks;
 mod routes;
 mod snapshots;
 
@@ -271,7 +272,7 @@ fn a_rollback_restores_what_was_changed_or_pruned_and_runs_no_step() {
     assert_eq!(shop.roll_back(None).unwrap(), Some(3));
     assert!(shop.latest().has_succeeded() && shop.has("old") && !shop.has("new"));
     assert_eq!((shop.running("web"), shop.0.service(step.id)), (vec!["app:1".to_owned()], step));
-    for (name, content) in [("key", "one"), ("old", "x")] {
+    for (name, content) in [("key", "two"), ("old", "x")] {
         let secret = shop.0.state.payload_named(PayloadKind::Secret, &name.parse().unwrap()).unwrap();
         assert_eq!(secret.current(secret.newest()).unwrap().1.content.bytes(), content.as_bytes());
     }
@@ -283,7 +284,7 @@ fn a_rollback_restores_what_was_changed_or_pruned_and_runs_no_step() {
 }
 
 #[test]
-fn one_failed_service_rolls_the_stack_back_on_request() {
+fn one_failed_service_rolls_the_stack_back() {
     let app = |web, worker| {
         app_of(job("app:1"), service("web").image(web)).service(service("worker").image(worker))
     };

@@ -1,8 +1,11 @@
 //! A slot whose task does not run in time counts as failed.
 
 use super::{harness, images, rollout, web};
-use crate::{queries::contacts::Liveness, testing::ServiceBuilder};
-use proto::model::{FailureAction, RolloutConfig, RolloutState, ServiceSpec};
+use crate::{
+    queries::contacts::Liveness,
+    testing::{ServiceBuilder, TestHarness},
+};
+use proto::model::{FailureAction, RolloutConfig, RolloutOrder, RolloutState, ServiceSpec, Task};
 use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(300);
@@ -65,4 +68,42 @@ fn a_leader_that_is_new_hears_the_nodes_before_it_finds_a_task_late() {
     assert_eq!(rollout(&harness, id).state, RolloutState::Updating);
     harness.settle();
     assert_eq!(rollout(&harness, id).state, RolloutState::Paused);
+}
+
+/// Returns a service of one replica whose task may take an hour to stop.
+fn slow_to_stop(order: RolloutOrder) -> (TestHarness, std::sync::Arc<Task>) {
+    let (mut harness, id) = harness(with_deadline(FailureAction::Pause).replicas(1).order(order));
+    harness.update(id, |spec| spec.task.container.stop_grace_period = Some(Duration::from_secs(3600)));
+    harness.settle();
+    let task = harness.live(id).remove(0);
+    (harness, task)
+}
+
+/// Lets time pass, in which all tasks but `slow` do as they are asked.
+fn run_beside(harness: &mut TestHarness, slow: &Task, span: Duration) {
+    for _ in 0..20 {
+        harness.pass();
+        let others = harness.tasks(slow.service).into_iter().map(|task| task.id).filter(|id| *id != slow.id);
+        harness.agents_obey_for(&others.collect());
+        harness.now = harness.now + span / 20;
+    }
+}
+
+#[test]
+fn the_time_that_the_old_task_takes_to_stop_does_not_count() {
+    let (mut harness, old) = slow_to_stop(RolloutOrder::StopFirst);
+    harness.update_image(old.service, "app:2");
+    run_beside(&mut harness, &old, DEADLINE * 3);
+    harness.settle();
+    assert_eq!(rollout(&harness, old.service).state, RolloutState::Completed);
+}
+
+#[test]
+fn a_start_first_rollback_does_not_wait_for_a_task_that_still_drains() {
+    let (mut harness, old) = slow_to_stop(RolloutOrder::StartFirst);
+    for image in ["app:2", "app:1"] {
+        harness.update_image(old.service, image);
+        run_beside(&mut harness, &old, Duration::from_secs(20));
+        assert_eq!(images(&harness, old.service), format!("{image} x1"));
+    }
 }

@@ -4,9 +4,9 @@ use super::{harness, images, rollout, web};
 use crate::{
     requests::service::Control,
     testing::{ServiceBuilder, TestHarness},
-    updater::{ErrorRates, Responses},
+    updater::{ErrorRates, Responses, edge_canary},
 };
-use proto::model::{FailureAction, RolloutState, ServiceId};
+use proto::model::{FailureAction, RolloutOrder, RolloutState, ServiceId};
 use std::time::Duration;
 
 /// A routed service, and the leader's counts of its responses.
@@ -82,7 +82,8 @@ fn a_single_replica_is_rolled_back_in_its_monitor_period_against_the_remembered_
 #[test]
 fn a_failure_needs_enough_responses_enough_errors_and_a_significant_rise_above_the_limit() {
     let cases = [
-        ((1000, 0), (19, 19), false),
+        ((1000, 0), (19, 9), false),
+        ((1000, 0), (10, 10), true),
         ((1000, 0), (20, 20), true),
         ((1000, 0), (20, 4), false),
         ((1000, 0), (10_000, 500), false),
@@ -154,4 +155,41 @@ fn the_wait_ends_with_enough_responses_or_reports_that_there_were_too_few() {
         let ended = rollout(&scene.harness, scene.id);
         assert_eq!((ended.state, ended.message.contains("too few")), (RolloutState::Completed, has_too_few));
     }
+}
+
+#[test]
+fn with_traffic_the_other_slots_wait_for_the_first_task_s_responses_or_a_timeout() {
+    for (responses, secs) in [(20, 1), (0, 10)] {
+        let mut scene = Scene::new(web());
+        scene.respond(scene.old_version, 100, 0);
+        scene.harness.update_image(scene.id, "app:2");
+        scene.new_tasks_respond(1, 0);
+        scene.harness.run_for(Duration::from_secs(10));
+        assert_eq!(images(&scene.harness, scene.id), "app:1 x3, app:2 x1");
+        scene.new_tasks_respond(responses, 0);
+        scene.harness.run_for(Duration::from_secs(secs));
+        assert_eq!(images(&scene.harness, scene.id), "app:2 x4");
+    }
+}
+
+#[test]
+fn the_last_good_task_stays_without_traffic_and_gets_all_of_it_with_the_verdict() {
+    let service = web().replicas(2).order(RolloutOrder::StartFirst);
+    let mut scene = Scene::new(service.update(|config| config.failure_action = FailureAction::Rollback));
+    scene.harness.update_image(scene.id, "app:2");
+    scene.harness.run_for(Duration::from_secs(2));
+    let live = scene.harness.live(scene.id);
+    let standby = live.iter().find(|task| task.task_version == scene.old_version).unwrap().id;
+    assert_eq!(images(&scene.harness, scene.id), "app:1 x1, app:2 x2");
+    let tables = scene.harness.tables();
+    assert!(tables.draining().keys().eq([&standby]));
+
+    let bad = scene.harness.service(scene.id).task_version;
+    assert_eq!(scene.new_tasks_respond(10, 10), RolloutState::RollingBack);
+    assert!(!tables.next(&scene.harness.state).draining().contains_key(&standby));
+    let withdrawn = edge_canary(&scene.harness.service(scene.id)).unwrap();
+    assert_eq!((withdrawn.task_version, withdrawn.weight), (bad, 0));
+    scene.harness.settle();
+    assert_eq!(images(&scene.harness, scene.id), "app:1 x2");
+    assert!(scene.harness.live(scene.id).iter().any(|task| task.id == standby));
 }

@@ -7,8 +7,9 @@ const REJECTED_MAX: usize = 10;
 
 /// Returns the action for an update in which too many tasks fail.
 pub(crate) fn failure_action(service: &Service, config: &RolloutConfig) -> FailureAction {
+    let is_default = !config.pause_is_explicit && service.rollout.as_ref().is_some_and(|it| it.rolls_back);
     match config.failure_action {
-        FailureAction::Pause if is_rolling_out(service) => FailureAction::Rollback,
+        FailureAction::Pause if is_default || is_rolling_out(service) => FailureAction::Rollback,
         action => action,
     }
 }
