@@ -16,6 +16,8 @@ pub const KEYS: &[(&str, &str)] = &[
     ("x-autoscale", IN_DEPLOY),
     ("x-backup", ON_VOLUME),
     ("x-canary", IN_UPDATE),
+    ("x-canary-interval", IN_UPDATE),
+    ("x-canary-steps", IN_UPDATE),
     ("x-canary-weight", IN_UPDATE),
     ("x-follow-image", IN_DEPLOY),
     ("x-job-backoff-limit", IN_DEPLOY),

@@ -74,8 +74,10 @@ pub fn web() -> wire::Service {
         max_error_rise: None,
         order_is_default: false,
         pause_is_explicit: false,
+        canary_steps: Vec::new(),
+        canary_interval_ms: None,
     };
-    spec.update = Some(rollout);
+    spec.update = Some(rollout.clone());
     spec.rollback = Some(wire::RolloutConfig {
         failure_action: wire::rollout_config::FailureAction::Pause.into(),
         canary: 0,

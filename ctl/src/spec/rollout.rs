@@ -32,6 +32,21 @@ pub fn apply_update(args: &RolloutArgs, config: &mut Option<RolloutConfig>, prob
         ),
         canary: given(problems, "--update-canary", &args.update_canary, number::count),
         canary_weight: given(problems, "--update-canary-weight", &args.update_canary_weight, bound(percent)),
+        canary_steps: given(
+            problems,
+            "--update-canary-steps",
+            &args.update_canary_steps,
+            |text| match text {
+                "none" => Ok(Vec::new()),
+                _ => text.split(',').map(str::trim).map(percent).collect(),
+            },
+        ),
+        canary_interval_ms: given(
+            problems,
+            "--update-canary-interval",
+            &args.update_canary_interval,
+            duration::parse_ms,
+        ),
         max_error_rise: given(
             problems,
             "--update-max-error-rise",
@@ -82,7 +97,7 @@ mod tests {
         let old =
             RolloutConfig { canary: 1, canary_weight: Some(5), max_error_rise: Some(9), ..default_config() };
         let applied = |args: RolloutArgs| {
-            let mut config = Some(old);
+            let mut config = Some(old.clone());
             apply_update(&args, &mut config, &mut Problems::default());
             config.map(|config| (config.canary_weight, config.max_error_rise)).unwrap()
         };
@@ -95,5 +110,20 @@ mod tests {
             (Some(5), None)
         );
         assert_eq!(applied(RolloutArgs { update_canary: text("0"), ..Default::default() }), (None, Some(9)));
+    }
+
+    #[test]
+    fn steps_are_a_list_and_their_interval_goes_with_them() {
+        let (mut config, mut problems) = (None, Problems::default());
+        let mut apply = |steps: &str, interval: Option<&str>| {
+            let (update_canary_steps, update_canary_interval) =
+                (Some(steps.into()), interval.map(Into::into));
+            let args = RolloutArgs { update_canary_steps, update_canary_interval, ..Default::default() };
+            apply_update(&args, &mut config, &mut problems);
+            config.clone().map(|it| (it.canary_steps, it.canary_interval_ms)).unwrap()
+        };
+        assert_eq!(apply("5, 25%", Some("30s")), (vec![5, 25], Some(30_000)));
+        assert_eq!(apply("0", None), (vec![0], Some(30_000)));
+        assert_eq!(apply("none", None), (vec![], None));
     }
 }

@@ -4,7 +4,7 @@ use manager_core::{
     dispatch::edge_proxies::has_proxy,
     releases::RouteRates,
     state::{State, Transaction},
-    updater::{ErrorRates, Responses},
+    updater::{ErrorRates, Latencies, Responses},
 };
 use proto::{
     model::{NodeId, Timestamp},
@@ -52,7 +52,8 @@ impl ResponseCounts {
                 continue;
             };
             for version in &requests.versions {
-                let responses = Responses { total: version.total, errors: version.errors };
+                let latencies = Latencies::new(&version.latency);
+                let responses = Responses { total: version.total, errors: version.errors, latencies };
                 is_due |= rates.updates.record(service, version.task_version, responses, now);
                 is_due |= rates.releases.record(state, service, responses, now);
             }
@@ -90,7 +91,7 @@ mod tests {
         harness.settle();
         harness.update_image(web, "app:2");
         let task_version = harness.service(web).task_version;
-        let versions = vec![VersionResponses { task_version, total: 100, errors: 100 }];
+        let versions = vec![VersionResponses { task_version, total: 100, errors: 100, latency: Vec::new() }];
         let reported = [ServiceRequests { service_id: web.to_string(), versions, ..Default::default() }];
         let counts = ResponseCounts::default();
         for (node, failures) in [(worker, 0), (proxy, 1)] {

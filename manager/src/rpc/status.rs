@@ -100,7 +100,7 @@ pub fn of_service(error: ServiceError) -> Status {
         ServiceError::OutOfSequence { .. } => Code::Aborted,
         ServiceError::BeyondLimit(_)
         | ServiceError::EdgeTask
-        | ServiceError::NeedsRoute(_)
+        | ServiceError::Options(_)
         | ServiceError::Route(RouteError::SecretNotFound(_))
         | ServiceError::IngressAttached(_)
         | ServiceError::NetworkGone(_)

@@ -37,6 +37,7 @@ pub(super) fn check(spec: &ServiceSpec, problems: &mut Problems) {
         (field::AUTOSCALE, spec.autoscale.is_some()),
         (field::MIN_AVAILABLE, spec.min_available.is_some()),
         (field::UPDATE_CANARY, spec.update.canary > 0),
+        (field::UPDATE_CANARY_STEPS, !spec.update.canary_steps.is_empty()),
         (field::PLACEMENT_PREF, !task.preferences.is_empty()),
         (field::REPLICAS_MAX_PER_NODE, task.max_replicas_per_node.is_some()),
         (field::AFFINITY, !rules.affinities.is_empty()),

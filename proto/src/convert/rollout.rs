@@ -10,6 +10,10 @@ use crate::{
     },
     wire,
 };
+use std::time::Duration;
+
+/// The responses of a step take up to 3 s to reach the leader.
+const CANARY_INTERVAL_MIN: Duration = Duration::from_secs(5);
 
 impl From<&RolloutConfig> for wire::RolloutConfig {
     fn from(config: &RolloutConfig) -> Self {
@@ -36,6 +40,8 @@ impl From<&RolloutConfig> for wire::RolloutConfig {
             max_error_rise: config.max_error_rise.map(u32::from),
             order_is_default: config.order_is_default,
             pause_is_explicit: config.pause_is_explicit,
+            canary_steps: config.canary_steps.iter().copied().map(u32::from).collect(),
+            canary_interval_ms: config.canary_interval.map(millis),
         }
     }
 }
@@ -65,6 +71,7 @@ impl From<&Rollout> for wire::RolloutStatus {
             done: rollout.counts.done,
             failed: rollout.counts.failed,
             cause: rollout.cause.clone().unwrap_or_default(),
+            step_weight: rollout.step.map(|step| step.weight.into()),
         }
     }
 }
@@ -111,7 +118,7 @@ pub(super) fn config(
             format!("{} is not a ratio: must be 0 to 1, such as 0.25", wire.max_failure_ratio),
         );
     }
-    if direction == Direction::Rollback && wire.canary > 0 {
+    if direction == Direction::Rollback && (wire.canary > 0 || !wire.canary_steps.is_empty()) {
         problems.add(field::ROLLBACK_CANARY, "a rollback has no canaries: remove the option".to_owned());
     }
     if direction == Direction::Update && wire.canary_weight.is_some() && wire.canary == 0 {
@@ -130,6 +137,8 @@ pub(super) fn config(
             problems,
         ),
         canary: wire.canary,
+        canary_steps: problems.take(field::UPDATE_CANARY_STEPS, canary_steps(&wire)).unwrap_or_default(),
+        canary_interval: canary_interval(&wire, problems),
         canary_weight: percent(direction, weight, wire.canary_weight, problems),
         max_error_rise: percent(direction, error_rise, wire.max_error_rise, problems),
         parallelism: wire.parallelism,
@@ -151,6 +160,35 @@ pub(super) fn config(
             && direction == Direction::Update
             && wire.failure_action() == wire::rollout_config::FailureAction::Pause,
     }
+}
+
+fn canary_steps(wire: &wire::RolloutConfig) -> Result<Vec<u8>, &'static str> {
+    let steps = &wire.canary_steps;
+    if !steps.is_empty() && wire.canary > 0 {
+        return Err(
+            "steps advance by themselves, and a number of canaries awaits promotion: remove one of the two",
+        );
+    }
+    if !steps.is_sorted_by(|a, b| a < b) || steps.last().is_some_and(|last| *last > 99) {
+        return Err(
+            "expected increasing percentages from 0 to 99, such as 5, 25, 50; a step of 100 always follows",
+        );
+    }
+    Ok(steps.iter().map(|&step| step as u8).collect())
+}
+
+fn canary_interval(wire: &wire::RolloutConfig, problems: &mut Problems) -> Option<Duration> {
+    let interval = bounds::span(field::UPDATE_CANARY_INTERVAL, wire.canary_interval_ms?, problems);
+    if wire.canary_steps.is_empty() {
+        problems
+            .add(field::UPDATE_CANARY_INTERVAL, "there are no canary steps: set them, or remove the option");
+    } else if interval < CANARY_INTERVAL_MIN {
+        problems.add(
+            field::UPDATE_CANARY_INTERVAL,
+            format!("{interval:?} is too short to judge a step: use at least {CANARY_INTERVAL_MIN:?}"),
+        );
+    }
+    Some(interval)
 }
 
 /// Reads a percentage that only updates have.
@@ -215,7 +253,7 @@ mod tests {
     #[test]
     fn a_rollback_that_would_roll_back_is_refused() {
         let wire = wire::RolloutConfig { failure_action: WireAction::Rollback.into(), ..Default::default() };
-        assert_eq!(problems_of(Direction::Update, wire), "");
+        assert_eq!(problems_of(Direction::Update, wire.clone()), "");
         assert_eq!(
             problems_of(Direction::Rollback, wire),
             "--rollback-failure-action: a rollback cannot be rolled back: use pause or continue"
@@ -227,7 +265,7 @@ mod tests {
         let wire =
             wire::RolloutConfig { canary_weight: Some(0), max_error_rise: Some(101), ..Default::default() };
         assert_eq!(
-            problems_of(Direction::Update, wire),
+            problems_of(Direction::Update, wire.clone()),
             "--update-canary-weight: there are no canaries: set --update-canary, or remove the option\n\
              --update-max-error-rise: 101 is not a percentage: use 0 to 100"
         );
@@ -258,5 +296,29 @@ mod tests {
              --rollback-order: unknown order 9: use stop-first or start-first"
         );
         assert_eq!(problems_of(Direction::Update, wire::RolloutConfig::default()), "");
+    }
+
+    #[test]
+    fn steps_increase_below_100_and_an_interval_needs_them() {
+        let of = |steps: &[u32], canary, canary_interval_ms| {
+            let wire = wire::RolloutConfig {
+                canary_steps: steps.to_vec(),
+                canary,
+                canary_interval_ms,
+                ..Default::default()
+            };
+            problems_of(Direction::Update, wire)
+        };
+        assert_eq!([of(&[0], 0, None), of(&[5, 25, 99], 0, Some(5000))], ["", ""]);
+        for (problems, expected) in [
+            (of(&[25, 5], 0, None), "--update-canary-steps: expected increasing"),
+            (of(&[5, 5], 0, None), "--update-canary-steps: expected increasing"),
+            (of(&[5, 100], 0, None), "--update-canary-steps: expected increasing"),
+            (of(&[5], 1, None), "--update-canary-steps: steps advance by themselves"),
+            (of(&[], 0, Some(5000)), "--update-canary-interval: there are no canary steps"),
+            (of(&[5], 0, Some(4999)), "--update-canary-interval: 4.999s is too short"),
+        ] {
+            assert!(problems.starts_with(expected), "{problems}");
+        }
     }
 }

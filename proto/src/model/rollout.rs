@@ -39,7 +39,17 @@ pub struct RolloutConfig {
     /// Whether the user chose [`FailureAction::Pause`], so that no default rollback replaces it. Needs feature level 15.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pause_is_explicit: bool,
+    /// The increasing percentages of routed requests, each below 100, that the new tasks get while the old ones still run. A step
+    /// of 100 follows. Only of updates. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub canary_steps: Vec<u8>,
+    /// The length of each step. `None` is [`CANARY_INTERVAL`]. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub canary_interval: Option<Duration>,
 }
+
+/// The default of [`RolloutConfig::canary_interval`].
+pub const CANARY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The default of [`RolloutConfig::max_error_rise`].
 pub const MAX_ERROR_RISE: u8 = 5;
@@ -64,6 +74,8 @@ impl Default for RolloutConfig {
             max_error_rise: None,
             order_is_default: false,
             pause_is_explicit: false,
+            canary_steps: Vec::new(),
+            canary_interval: None,
         }
     }
 }
@@ -72,6 +84,16 @@ impl RolloutConfig {
     /// Returns whether the user chose a failure action that leaves a failed version in place.
     pub fn forbids_rollback(&self) -> bool {
         self.pause_is_explicit || self.failure_action == FailureAction::Continue
+    }
+
+    /// Returns whether an update has a promotion, by a user or after its steps.
+    pub fn has_canaries(&self) -> bool {
+        self.canary > 0 || !self.canary_steps.is_empty()
+    }
+
+    /// Returns the length of a canary step.
+    pub fn step_length(&self) -> Duration {
+        self.canary_interval.unwrap_or(CANARY_INTERVAL)
     }
 }
 
@@ -183,6 +205,18 @@ pub struct Rollout {
     /// Whether a failure restores the previous spec instead of pausing. Needs feature level 15.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rolls_back: bool,
+    /// The current canary step, once the new tasks have started. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<CanaryStep>,
+}
+
+/// One step of a gradual update.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CanaryStep {
+    /// The percentage of routed requests that the new tasks get.
+    pub weight: u8,
+    /// When it started.
+    pub since: Timestamp,
 }
 
 /// Why a rollout stopped. It is stored, so a new variant needs a new feature level.

@@ -113,6 +113,10 @@ pub fn routed_service_spec() -> impl Strategy<Value = ServiceSpec> {
             }
             if spec.is_routed() {
                 spec.update.canary_weight = canary_weight.filter(|_| spec.update.canary > 0);
+                spec.update.canary_steps = canary_weight
+                    .filter(|step| spec.update.canary == 0 && *step < 100 && spec.task.follows.is_none())
+                    .into_iter()
+                    .collect();
                 spec.update.max_error_rise = max_error_rise;
                 if let Some(autoscale) = &mut spec.autoscale {
                     autoscale.requests = requests.map(f64::from);

@@ -281,6 +281,8 @@ fn rollout_config(actions: &'static [FailureAction]) -> impl Strategy<Value = Ro
                 max_error_rise: None,
                 order_is_default: false,
                 pause_is_explicit: false,
+                canary_steps: Vec::new(),
+                canary_interval: None,
             }
         },
     )

@@ -118,6 +118,10 @@ pub struct UpdateConfig {
     pub canary: Option<At<u32>>,
     /// The percentage of routed requests that the canaries get, from `x-canary-weight`.
     pub canary_weight: Option<At<String>>,
+    /// The percentages of a gradual update, from `x-canary-steps`.
+    pub canary_steps: Vec<At<String>>,
+    /// The length of each step, from `x-canary-interval`.
+    pub canary_interval: Option<At<String>>,
     /// The tolerated rise in the share of 5xx responses in percentage points, from `x-max-error-rise`.
     pub max_error_rise: Option<At<String>>,
     /// Time a new task has until it runs, by `x-progress-deadline`.
@@ -255,6 +259,8 @@ fn update_config(fields: Fields) -> UpdateConfig {
         order: fields.text("order"),
         canary: fields.count("x-canary"),
         canary_weight: fields.text_or_number("x-canary-weight"),
+        canary_steps: fields.texts("x-canary-steps"),
+        canary_interval: fields.text("x-canary-interval"),
         max_error_rise: fields.text_or_number("x-max-error-rise"),
         progress_deadline: fields.text("x-progress-deadline"),
     };

@@ -38,6 +38,7 @@ const KEYS: &[(Field, &str)] = &[
     (field::SUBNET, "ipam.config.subnet"),
     (field::TEMPLATE_DRIVER, "template_driver"),
     (field::UPDATE_CANARY, "deploy.update_config.x-canary"),
+    (field::UPDATE_CANARY_STEPS, "deploy.update_config.x-canary-steps"),
     (field::UPDATE_ORDER, "deploy.update_config.order"),
     (field::USER, "user"),
 ];

@@ -9,7 +9,10 @@ use crate::{
         task::{RestartChanges, bound},
     },
 };
-use compose::model::{Service, UpdateConfig};
+use compose::{
+    At,
+    model::{Service, UpdateConfig},
+};
 use proto::{
     model::field_path as field,
     wire::{RestartPolicy, RolloutConfig, restart_policy::Condition},
@@ -35,6 +38,12 @@ pub fn update(keys: &UpdateConfig, cx: &mut Converter) -> Option<RolloutConfig> 
         ),
         canary: cx.copy(field::UPDATE_CANARY, &keys.canary),
         canary_weight: cx.parse(field::UPDATE_CANARY_WEIGHT, &keys.canary_weight, bound(percent)),
+        canary_steps: canary_steps(&keys.canary_steps, cx),
+        canary_interval_ms: cx.parse(
+            field::UPDATE_CANARY_INTERVAL,
+            &keys.canary_interval,
+            duration::parse_ms,
+        ),
         max_error_rise: cx.parse(field::UPDATE_MAX_ERROR_RISE, &keys.max_error_rise, bound(percent)),
     };
     let mut config = None;
@@ -42,10 +51,19 @@ pub fn update(keys: &UpdateConfig, cx: &mut Converter) -> Option<RolloutConfig> 
     config
 }
 
+fn canary_steps(steps: &[At<String>], cx: &mut Converter) -> Option<Vec<u32>> {
+    cx.record(field::UPDATE_CANARY_STEPS, steps.first()?);
+    Some(steps.iter().filter_map(|step| cx.take(field::UPDATE_CANARY_STEPS, step, percent(step))).collect())
+}
+
 /// Returns the rollback configuration, or `None` if no key is set.
 pub fn rollback(keys: &UpdateConfig, cx: &mut Converter) -> Option<RolloutConfig> {
-    let percentages = keys.canary_weight.iter().chain(&keys.max_error_rise).map(|at| at.with(()));
-    for at in percentages.chain(keys.canary.as_ref().map(|at| at.with(()))) {
+    let of_updates = [&keys.canary_weight, &keys.canary_interval, &keys.max_error_rise].into_iter().flatten();
+    for at in of_updates
+        .chain(keys.canary_steps.first())
+        .map(|at| at.with(()))
+        .chain(keys.canary.as_ref().map(|at| at.with(())))
+    {
         cx.reject(field::ROLLBACK_CANARY, &at, "applies only to updates: move it to update_config");
     }
     let changes = RolloutChanges {

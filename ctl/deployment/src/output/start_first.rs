@@ -22,7 +22,7 @@ pub fn notice(service: &Service) -> Option<Notice> {
 
 fn volume_cause(spec: &ServiceSpec) -> Option<String> {
     // The anonymous volumes of a service that did not ask for start-first have their own notice.
-    let is_default = spec.update.is_some_and(|update| update.order_is_default);
+    let is_default = spec.update.as_ref().is_some_and(|update| update.order_is_default);
     let container = spec.task.as_ref()?.container.as_ref()?;
     let shares_paths =
         [&spec.labels, &container.labels].iter().any(|it| is_shared(&(*it).clone().into_iter().collect()));

@@ -20,6 +20,8 @@ pub struct RolloutChanges {
     /// `Some(None)` unsets it, as it does the next field.
     pub canary_weight: Option<Option<u32>>,
     pub max_error_rise: Option<Option<u32>>,
+    pub canary_steps: Option<Vec<u32>>,
+    pub canary_interval_ms: Option<u64>,
 }
 
 impl RolloutChanges {
@@ -40,8 +42,11 @@ impl RolloutChanges {
             canary,
             canary_weight,
             max_error_rise,
+            canary_steps,
+            canary_interval_ms,
         } = self;
         let old = config.take().unwrap_or_else(default_config);
+        let canary_steps = canary_steps.unwrap_or(old.canary_steps);
         *config = Some(RolloutConfig {
             parallelism: parallelism.unwrap_or(old.parallelism),
             delay_ms: delay_ms.unwrap_or(old.delay_ms),
@@ -57,6 +62,9 @@ impl RolloutChanges {
             // A weight needs canaries, so removing them removes it.
             canary_weight: canary_weight.unwrap_or(old.canary_weight.filter(|_| canary != Some(0))),
             max_error_rise: max_error_rise.unwrap_or(old.max_error_rise),
+            canary_interval_ms: canary_interval_ms
+                .or(old.canary_interval_ms.filter(|_| !canary_steps.is_empty())),
+            canary_steps,
         });
     }
 }
@@ -77,5 +85,7 @@ pub fn default_config() -> RolloutConfig {
         max_error_rise: None,
         order_is_default: false,
         pause_is_explicit: false,
+        canary_steps: Vec::new(),
+        canary_interval_ms: None,
     }
 }

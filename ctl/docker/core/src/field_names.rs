@@ -101,6 +101,8 @@ const ROLLOUT: Names = &[
     ("order", "Order"),
     ("progress_deadline_ms", "ProgressDeadline"),
     ("canary", "Canary"),
+    ("canary_interval_ms", "CanaryInterval"),
+    ("canary_steps", "CanarySteps"),
     ("canary_weight", "CanaryWeight"),
     ("max_error_rise", "MaxErrorRise"),
 ];

@@ -156,6 +156,8 @@ const OWN: &[&str] = &[
     "BlkioDeviceWriteIOps",
     "BlkioWeight",
     "Canary",
+    "CanaryInterval",
+    "CanarySteps",
     "CanaryWeight",
     "CgroupParent",
     "CgroupnsMode",

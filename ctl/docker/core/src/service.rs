@@ -192,6 +192,10 @@ struct UpdateConfig {
     canary: u32,
     #[serde(skip_serializing_if = "crate::omit::empty")]
     canary_weight: Option<u32>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    canary_steps: Vec<u32>,
+    #[serde(skip_serializing_if = "crate::omit::empty")]
+    canary_interval: Option<u64>,
     #[serde(skip_serializing_if = "crate::omit::empty")]
     max_error_rise: Option<u32>,
 }
@@ -387,6 +391,8 @@ impl From<wire::RolloutConfig> for UpdateConfig {
             progress_deadline: config.progress_deadline_ms.map(nanos),
             canary: config.canary,
             canary_weight: config.canary_weight,
+            canary_interval: config.canary_interval_ms.map(nanos),
+            canary_steps: config.canary_steps,
             max_error_rise: config.max_error_rise,
         }
     }

@@ -65,7 +65,7 @@ pub enum ServiceCommand {
     Explain(ExplainArgs),
     /// Reschedule tasks that are waiting for the node with their volumes; the data stays on that node
     LeaveData(LeaveDataArgs),
-    /// Promote a canary update to the remaining tasks
+    /// Promote a canary update to the remaining tasks, or skip to its last step
     Promote(RolloutTargetArgs),
     /// Watch, pause, resume or cancel an update or rollback
     #[command(subcommand)]

@@ -131,6 +131,14 @@ pub struct RolloutArgs {
     /// The request header 'X-Shoal-Canary: always' or 'never' selects a side.
     #[arg(long, value_name = "PERCENT")]
     pub update_canary_weight: Option<String>,
+    /// Percentages of routed requests that the new tasks receive in turn, such as 5,25,50, or 'none' [default: none]
+    ///
+    /// All new tasks start beside the old ones first, and a step of 100 follows. Use 0 for a blue-green update.
+    #[arg(long, value_name = "PERCENTS")]
+    pub update_canary_steps: Option<String>,
+    /// Length of each canary step [default: 1m]
+    #[arg(long, value_name = "DURATION")]
+    pub update_canary_interval: Option<String>,
     /// Percentage points by which the new tasks' share of 5xx responses on routes may exceed the old tasks'
     /// before the update fails; 100 disables the check, and 'none' restores the default [default: 5]
     #[arg(long, value_name = "POINTS")]

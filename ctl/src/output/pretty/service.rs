@@ -73,7 +73,7 @@ pub fn service(service: &Service, networks: &[Network], now_ms: i64) -> String {
         text += "Rebalance:\tfalse\n";
     }
     text += &placement(&task);
-    let rollouts = [(spec.update, "Update"), (spec.rollback, "Rollback")];
+    let rollouts = [(&spec.update, "Update"), (&spec.rollback, "Rollback")];
     for (config, word) in rollouts.iter().filter(|_| service.job.is_none() && spec.schedule.is_none()) {
         text += &config.as_ref().map(|config| rollout_config(config, word)).unwrap_or_default();
     }
@@ -192,6 +192,13 @@ fn rollout_config(config: &RolloutConfig, word: &str) -> String {
     }
     if let Some(weight) = config.canary_weight {
         text += &format!(" Canary weight:\t{weight}%\n");
+    }
+    if !config.canary_steps.is_empty() {
+        let steps: Vec<String> = config.canary_steps.iter().map(|step| format!("{step}%")).collect();
+        text += &format!(" Canary steps:\t{}\n", steps.join(", "));
+    }
+    if let Some(interval) = config.canary_interval_ms {
+        text += &format!(" Canary interval:   {}\n", duration::go_text(interval));
     }
     if let Some(rise) = config.max_error_rise {
         text += &format!(" Max error rise:    {rise}\n");

@@ -228,7 +228,7 @@ fn up_to_date(slots: &[SlotView]) -> BTreeSet<String> {
 }
 
 fn stable_ms(service: &Service) -> i64 {
-    let update = service.spec.as_ref().and_then(|spec| spec.update);
+    let update = service.spec.as_ref().and_then(|spec| spec.update.as_ref());
     let monitor_ms = update.map_or(MONITOR_MS, |config| config.monitor_ms);
     i64::try_from(monitor_ms).unwrap_or(i64::MAX).min(STABLE_MS_MAX)
 }

@@ -44,7 +44,7 @@ use crate::{
     state::{
         Change, NewTask, State,
         derived::{
-            services::slot_spec,
+            services::{runs_beside, slot_spec},
             tasks::{holds_node, runs},
         },
         new_task_id,
@@ -107,7 +107,8 @@ pub(crate) fn new_task(
 
 /// The order that applies to a slot. Start-first falls back to stop-first if both tasks would write to the slot's volume, or if the
 /// new one needs the old one's host port, its share of a replica limit or, with a default order, its capacity. It also does for a
-/// follower, whose tasks would share a namespace, and for an owner whose follower cannot have two tasks.
+/// follower, whose tasks would share a namespace, and for an owner whose follower cannot have two tasks. Canary steps wait for
+/// capacity instead, because their weights need the old tasks.
 pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: RolloutOrder) -> RolloutOrder {
     let is_single = |follower: &&std::sync::Arc<Service>| {
         let task = &follower.spec.task;
@@ -119,8 +120,9 @@ pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: R
         && (service.spec.task.follows.is_some()
             || is_exclusive(state, service, slot)
             || state.followers_of(&service.spec).iter().any(is_single)
-            || spare_capacity::is_at_replica_limit(state, service, slot)
-            || spare_capacity::is_lacking(state, service, slot));
+            || runs_beside(service).is_none()
+                && (spare_capacity::is_at_replica_limit(state, service, slot)
+                    || spare_capacity::is_lacking(state, service, slot)));
     if falls_back { RolloutOrder::StopFirst } else { order }
 }
 

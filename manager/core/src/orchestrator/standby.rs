@@ -1,11 +1,14 @@
 //! The standby: the last task of a start-first service's previous version. It keeps running without traffic while a failure would
-//! still restore that version, so that the rollback only shifts traffic.
+//! still restore that version, so that the rollback only shifts traffic. During canary steps, all tasks of that version stay.
 
 use super::must_leave;
 use crate::{
     queries::budget::serves,
     queries::watched_image::failure_action,
-    state::{State, derived::tasks::is_live},
+    state::{
+        State,
+        derived::{services::runs_beside, tasks::is_live},
+    },
 };
 use proto::model::{
     FailureAction, Name, RestartCondition, RolloutOrder, RolloutReason, RolloutState, Service, SlotKey, Task,
@@ -18,6 +21,9 @@ pub(super) fn is_standby(state: &State, service: &Service, task: &Task) -> bool 
     let is_good = |it: &Task| {
         it.task_version == previous.task_version && is_live(it) && serves(state, it) && !must_leave(state, it)
     };
+    if runs_beside(service).is_some() {
+        return is_good(task);
+    }
     let restart = &service.spec.task.restart;
     previous.task_version != service.task_version
         && service.spec.update.order == RolloutOrder::StartFirst

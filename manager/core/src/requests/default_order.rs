@@ -17,7 +17,7 @@ pub fn resolve(state: &State, spec: &mut wire::ServiceSpec) {
     let update = (is_routed || is_probed_server(spec)) && can_overlap(spec);
     set_default(&mut spec.update, applies && update);
 
-    let rollback = spec.update.is_some_and(|update| update.order() == Order::StartFirst);
+    let rollback = spec.update.as_ref().is_some_and(|update| update.order() == Order::StartFirst);
     set_default(&mut spec.rollback, applies && rollback);
 
     if let Some(update) = &mut spec.update {
@@ -56,7 +56,7 @@ fn can_overlap(spec: &wire::ServiceSpec) -> bool {
 
 /// Sets the order, unless the user has chosen one.
 fn set_default(config: &mut Option<wire::RolloutConfig>, starts_first: bool) {
-    let is_unset = config.is_none_or(|it| {
+    let is_unset = config.as_ref().is_none_or(|it| {
         it.order == i32::from(Order::Unspecified) || (it.order_is_default && it.order() == Order::StartFirst)
     });
     if starts_first && config.is_none() {

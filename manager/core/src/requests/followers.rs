@@ -75,7 +75,7 @@ pub(super) fn check_scale(present: &ServiceSpec, spec: &ServiceSpec) -> Result<(
 
 /// Rejects a canary of the update that ends a service's time as a follower.
 pub(super) fn check_canary(present: &ServiceSpec, spec: &ServiceSpec) -> Result<(), FollowerError> {
-    let follows = present.task.follows.as_ref().filter(|_| spec.update.canary > 0);
+    let follows = present.task.follows.as_ref().filter(|_| spec.update.has_canaries());
     follows.map_or(Ok(()), |follows| Err(FollowerError::Canary(follows.owner.clone())))
 }
 

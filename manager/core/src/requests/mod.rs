@@ -7,6 +7,7 @@
 mod aliases;
 pub mod attachment;
 mod autoscale;
+mod canary_steps;
 pub(crate) mod client_data;
 pub mod cluster;
 pub mod connection;

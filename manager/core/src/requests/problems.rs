@@ -17,7 +17,7 @@ impl From<ServiceError> for Problems {
     fn from(error: ServiceError) -> Self {
         let mut problem = Problem::of_error(field_of(&error), &error);
         match error {
-            ServiceError::NeedsRoute(problems) => return problems,
+            ServiceError::Options(problems) => return problems,
             ServiceError::FixedAddress(_) => problem.reason = ErrorReason::AddressUnavailable,
             ServiceError::Alias(
                 AliasError::NameOfService { alias, .. } | AliasError::NameOfTasks { alias, .. },
@@ -73,7 +73,7 @@ fn field_of(error: &ServiceError) -> Field {
         ScaledByLoad { .. } => field::REPLICAS,
         OutOfSequence { .. }
         | BeingRemoved(_)
-        | NeedsRoute(_)
+        | Options(_)
         | EdgeService
         | EdgeTask
         | NoJob(_)

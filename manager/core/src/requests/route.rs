@@ -72,7 +72,7 @@ fn servable(state: &State, spec: ServiceSpec) -> Result<ServiceSpec, ServiceErro
     {
         return Err(RouteError::NoZone(route.host.clone()).into());
     }
-    check_request_options(&spec).map_err(ServiceError::NeedsRoute)?;
+    check_request_options(&spec).map_err(ServiceError::Options)?;
     Ok(spec)
 }
 

@@ -125,9 +125,9 @@ pub enum ServiceError {
     /// A route, port or name conflicts with the cluster's routes.
     #[error(transparent)]
     Route(#[from] RouteError),
-    /// Options act on routed requests, and the service gets none.
+    /// Options cannot apply to the service, such as those for routed requests if it gets none.
     #[error(transparent)]
-    NeedsRoute(Problems),
+    Options(Problems),
     /// The request would change or remove the edge service.
     #[error(
         "cannot change or remove service `{EDGE_SERVICE}`: the cluster runs it while there are routes; select its \
@@ -318,6 +318,7 @@ pub(super) fn create_with(
     let spec = claims.resolved(state, spec)?;
     let mut spec = autoscale::settled(state, None, spec)?;
     super::port_access::resolve(state, None, &mut spec)?;
+    super::canary_steps::check(state, &spec).map_err(ServiceError::Options)?;
     check_budget(&spec)?;
     reservations::check(None, &spec)?;
     if matches!(claims, Claims::Checked) {
@@ -386,6 +387,7 @@ pub(super) fn update_to(
     volume_passwords::keep(&service.spec, &mut spec);
     super::port_access::resolve(state, Some(&service.spec), &mut spec)?;
     client_data::resolve(&service.spec, &mut spec);
+    super::canary_steps::check(state, &spec).map_err(ServiceError::Options)?;
     check_budget(&spec)?;
     reservations::check(Some(&service.spec), &spec)?;
     followers::check_canary(&service.spec, &spec)?;
@@ -459,7 +461,7 @@ pub fn control(
             Ok(put(service.version, paused))
         }
         Control::Resume => Ok(put(service.version, updater::resume(service, now)?)),
-        Control::Promote => Ok(put(service.version, updater::promote(service)?)),
+        Control::Promote => Ok(put(service.version, updater::promote(service, now)?)),
         Control::Cancel => {
             let restored = updater::cancel(service, now)?;
             check_cancel(state, service, &restored)?;

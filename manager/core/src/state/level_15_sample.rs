@@ -37,12 +37,18 @@ fn source() -> Source {
     }
 }
 
+const STEP: proto::model::rollout::CanaryStep =
+    proto::model::rollout::CanaryStep { weight: 25, since: proto::model::Timestamp(15) };
+
 pub(super) fn add(harness: &mut TestHarness) {
     harness.edit_cluster(|cluster| cluster.spec.data_path.is_encryption_declined = true);
     let mut web = Service::clone(harness.state.service_named(&name("web")).unwrap());
     Arc::make_mut(&mut web.spec).ports[0].is_filtered = true;
     Arc::make_mut(&mut web.spec).update.pause_is_explicit = true;
     web.rollout.as_mut().unwrap().rolls_back = true;
+    let update = &mut Arc::make_mut(&mut web.spec).update;
+    (update.canary_steps, update.canary_interval) = (vec![5, 25], Some(std::time::Duration::from_secs(30)));
+    web.rollout.as_mut().unwrap().step = Some(STEP);
     harness.change(Change::PutService(Box::new(web)));
     let mut shop = Stack::clone(harness.state.stack_named(&name("shop")).unwrap());
     Arc::make_mut(&mut shop.spec).variables = variables();
@@ -55,6 +61,8 @@ pub(super) fn assert_present(state: &State) {
     let web = state.service_named(&name("web")).unwrap();
     assert!(web.spec.ports[0].is_filtered && web.spec.update.pause_is_explicit);
     assert!(web.rollout.as_ref().unwrap().rolls_back);
+    assert_eq!((&web.spec.update.canary_steps, web.spec.update.step_length().as_secs()), (&vec![5, 25], 30));
+    assert_eq!(web.rollout.as_ref().unwrap().step, Some(STEP));
     assert_eq!(state.stack_named(&name("shop")).unwrap().spec.variables, variables());
     assert_eq!(Source { revision: 0, ..state.source(&name("removed")).unwrap().clone() }, source());
 }

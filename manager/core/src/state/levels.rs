@@ -42,6 +42,11 @@ impl State {
         self.has_level(SINGLE_COPY_LEVEL)
     }
 
+    /// Returns whether the cluster's feature level has canary steps, and the other records of releases that came with them.
+    pub fn has_gradual_releases(&self) -> bool {
+        self.has_level(SINGLE_COPY_LEVEL)
+    }
+
     /// Returns whether the cluster's feature level has volume records.
     pub(super) fn records_volumes(&self) -> bool {
         self.has_level(VOLUMES_LEVEL)

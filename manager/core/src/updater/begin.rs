@@ -180,6 +180,7 @@ pub(super) fn begun(state: RolloutState, cause: Option<String>, now: Timestamp) 
         reason: None,
         awaits_responses: false,
         rolls_back: false,
+        step: None,
     }
 }
 

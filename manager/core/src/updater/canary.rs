@@ -3,7 +3,7 @@
 //! Until then every other slot keeps the spec before: a task of it that is restarted, and one of a slot
 //! that is added, is of that spec, so a new program does not come in by the back door.
 
-use crate::state::derived::services::holds_back;
+use crate::state::derived::services::{holds_back, step_weight};
 use proto::model::{EdgeCanary, Rollout, RolloutState, Service};
 
 /// How many slots may have the new spec; `None` if all may.
@@ -18,7 +18,9 @@ pub fn edge_canary(service: &Service) -> Option<EdgeCanary> {
             task_version: service.task_version,
             weight: service.spec.update.canary_weight?,
         }),
-        None => withdrawn(service),
+        None => step_weight(service)
+            .map(|weight| EdgeCanary { task_version: service.task_version, weight })
+            .or_else(|| withdrawn(service)),
     }
 }
 
@@ -29,9 +31,8 @@ fn withdrawn(service: &Service) -> Option<EdgeCanary> {
     let replaced = service.revisions.last()?;
     let (update, rollout) = (&replaced.spec.update, replaced.rollout.as_ref()?);
     let is_canary = matches!(state, RolloutState::RollingBack | RolloutState::RollbackPaused)
-        && update.canary_weight.is_some()
         && rollout.state.is_unsettled()
-        && !rollout.promoted;
+        && (update.canary_weight.is_some() && !rollout.promoted || rollout.step.is_some());
     // Fewer than half of the slots could not carry the whole load. A standby counts as one.
     let good = rollout.counts.total.saturating_sub(rollout.counts.done).max(1);
     let has_failed = state.in_progress() && cause.is_some() && good >= rollout.counts.total.div_ceil(2);

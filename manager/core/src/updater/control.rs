@@ -1,7 +1,8 @@
 //! What people do to a rollout that has begun: pause, resume, promote, cancel.
 
-use super::{begin::tried_again, revisions};
-use proto::model::{Rollout, RolloutState, Service, SlotProgress, Timestamp};
+use super::{begin::tried_again, revisions, steps};
+use crate::state::derived::services::runs_beside;
+use proto::model::{Rollout, RolloutState, Service, SlotProgress, Timestamp, rollout::CanaryStep};
 
 /// Says why a rollout can't be changed as asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,8 +53,8 @@ pub fn resume(service: &Service, now: Timestamp) -> Result<Service, ControlError
     }
 }
 
-/// Brings the new spec to the slots beside the canaries.
-pub fn promote(service: &Service) -> Result<Service, ControlError> {
+/// Brings the new spec to the slots beside the canaries, or skips to the last canary step.
+pub fn promote(service: &Service, now: Timestamp) -> Result<Service, ControlError> {
     let rollout = rollout_of(service, "promote")?;
     let refused = |why: &str| refused(service, rollout.state, "promoted", why);
     match rollout.state {
@@ -69,7 +70,12 @@ pub fn promote(service: &Service) -> Result<Service, ControlError> {
             };
             Ok(Service { rollout: Some(promoted), ..service.clone() })
         }
-        RolloutState::Updating if service.spec.update.canary > 0 && !rollout.promoted => {
+        RolloutState::Updating if runs_beside(service).is_some() && rollout.step.is_some() => {
+            let promoted =
+                if rollout.promoted { rollout.clone() } else { steps::at_step(rollout, steps::ALL, now) };
+            Ok(Service { rollout: Some(promoted), ..service.clone() })
+        }
+        RolloutState::Updating if service.spec.update.has_canaries() && !rollout.promoted => {
             Err(refused("its canaries are not done: wait until they are"))
         }
         RolloutState::Paused => Err(refused("it is paused: resume it first")),
@@ -102,7 +108,17 @@ pub(super) fn resumed(rollout: &Rollout, now: Timestamp) -> Rollout {
     };
     let slots = rollout.slots.iter().filter_map(|(&slot, &progress)| Some((slot, again(progress)?)));
     let (slots, message) = (slots.collect(), message.to_owned());
-    Rollout { state, ended_at: None, message, slots, stuck_since: None, reason: None, ..rollout.clone() }
+    let step = rollout.step.map(|step| CanaryStep { since: now, ..step });
+    Rollout {
+        state,
+        ended_at: None,
+        message,
+        slots,
+        step,
+        stuck_since: None,
+        reason: None,
+        ..rollout.clone()
+    }
 }
 
 fn rollout_of<'a>(service: &'a Service, verb: &'static str) -> Result<&'a Rollout, ControlError> {

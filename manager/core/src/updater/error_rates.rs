@@ -1,14 +1,22 @@
-//! Failure of an update whose new tasks respond with more 5xx than the old ones.
+//! Failure of an update whose new tasks respond with more 5xx than the old ones, or more slowly during a canary step.
 //!
 //! The leader counts the responses that the proxies report, for every routed service and task version, also between updates: a
 //! stop-first update of one replica has no old task left to compare with. The counts are not replicated. A new leader starts from
 //! zero, and takes the old tasks to have had no errors if none of them is left.
 
-use super::{judge::WRITER_KEPT, revisions, view::View};
+use super::{
+    judge::WRITER_KEPT,
+    latency::{self, Latencies},
+    revisions,
+    view::View,
+};
 use crate::{
     Decision,
     queries::watched_image::failure_action,
-    state::{Change, Expect, ObjectId, State, Transaction, derived::health_grace::has_starting_writer},
+    state::{
+        Change, Expect, ObjectId, State, Transaction,
+        derived::{health_grace::has_starting_writer, services::runs_beside},
+    },
 };
 use proto::model::{
     FailureAction, Rollout, RolloutConfig, RolloutState, Service, ServiceId, SlotProgress, Timestamp,
@@ -49,6 +57,8 @@ pub struct Responses {
     pub total: u64,
     /// Those with status 5xx, including failures to reach the task.
     pub errors: u64,
+    /// Their times to the response headers.
+    pub latencies: Latencies,
 }
 
 /// The recent responses of all routed services.
@@ -63,6 +73,8 @@ struct Versions {
     judged: Option<(Timestamp, u64)>,
     /// The times of the last [`RESPONSES_MIN`] responses, newest first.
     latest: VecDeque<Timestamp>,
+    /// The start of a canary step, and the new tasks' response times in its second half. The first half warms them up.
+    step: Option<(Timestamp, Latencies)>,
 }
 
 /// A sliding window of two halves. Only responses advance it, so that of a version without tasks keeps its last content.
@@ -92,6 +104,12 @@ impl ErrorRates {
                 versions.latest.push_front(now);
             }
             versions.latest.truncate(RESPONSES_MIN as usize);
+            if task_version == service.task_version
+                && let Some((since, latencies)) = &mut versions.step
+                && now.since(*since) >= service.spec.update.step_length() / 2
+            {
+                *latencies = latencies.plus(responses.latencies);
+            }
         }
         versions.judged.is_some()
     }
@@ -138,6 +156,10 @@ impl Versions {
             self.windows.remove(&service.task_version);
         }
         self.judged = judged;
+        let step = judged_update(service).and_then(|rollout| rollout.step).map(|step| step.since);
+        if step != self.step.map(|(since, _)| since) {
+            self.step = step.map(|since| (since, Latencies::default()));
+        }
         self.windows.retain(|version, _| is_relevant(service, *version));
     }
 
@@ -146,6 +168,7 @@ impl Versions {
         let (rollout, config) = (judged_update(service)?, &service.spec.update);
         let may_wait = config.monitor == RolloutConfig::default().monitor
             && config.failure_action != FailureAction::Continue
+            && runs_beside(service).is_none()
             && config.max_error_rise != Some(100);
         let has_too_few =
             self.windows.get(&service.task_version).is_none_or(|it| it.sum().total < RESPONSES_MIN);
@@ -162,7 +185,7 @@ impl Versions {
         let of = |version: u64| self.windows.get(&version).map(Window::sum).unwrap_or_default();
         let (new, old) = (of(task_version), of(service.previous.as_ref()?.task_version));
         let max_rise = service.spec.update.max_error_rise.unwrap_or(MAX_ERROR_RISE);
-        has_risen(new, old, max_rise).then(|| {
+        let errors = has_risen(new, old, max_rise).then(|| {
             let baseline = match old.total {
                 0 => "no responses of the old tasks".to_owned(),
                 total => format!("{:.1}% of {total} of the old tasks", old.percent()),
@@ -173,7 +196,8 @@ impl Versions {
                 new.percent(),
                 new.total
             )
-        })
+        });
+        errors.or_else(|| latency::regression(self.step?.1, old.latencies, max_rise))
     }
 }
 
@@ -191,10 +215,16 @@ impl Window {
 }
 
 impl Responses {
+    /// Returns a count without response times.
+    pub fn new(total: u64, errors: u64) -> Self {
+        Self { total, errors, latencies: Latencies::default() }
+    }
+
     pub(crate) fn plus(self, other: Self) -> Self {
         Self {
             total: self.total.saturating_add(other.total),
             errors: self.errors.saturating_add(other.errors),
+            latencies: self.latencies.plus(other.latencies),
         }
     }
 

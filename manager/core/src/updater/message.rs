@@ -12,6 +12,9 @@ pub(super) fn in_progress(state: &State, view: &View<'_>) -> String {
     if view.failures() > 0 {
         text += &format!(", {} failed", view.failures());
     }
+    if let Some(step) = rollout.step {
+        text += &format!("; the new tasks get {}% of the requests", step.weight);
+    }
     let unplaced = view.known.under_way.unplaced.values().next();
     if let Some(task) = unplaced.and_then(|id| state.task(*id)) {
         text += &format!("; slot {} is waiting: {}", task.slot, task.status.message);
@@ -42,7 +45,8 @@ pub(super) fn finished(view: &View<'_>, now: Timestamp) -> Rollout {
         text += &format!("; {} more will be updated when their nodes are available again", view.left_out());
     }
     let (message, counts) = (with_cause(text, rollout), view.counts());
-    Rollout { state, ended_at: Some(now), message, slots: BegunSlots::default(), counts, ..rollout.clone() }
+    let slots = BegunSlots::default();
+    Rollout { state, ended_at: Some(now), message, slots, counts, step: None, ..rollout.clone() }
 }
 
 /// A rollout whose canaries are done. The slots stay known: they alone have the new spec.

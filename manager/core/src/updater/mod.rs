@@ -16,7 +16,7 @@
 //!    With stop-first, a running task is stopped only when its replacement can start (`preflight`).
 //! 4. **finish**: when no slot is outdated and none is watched any more, but not before a service that is to have
 //!    tasks has some. An update with canaries ends its first part so when they are done, and is held until a person
-//!    promotes it (`canary`).
+//!    promotes it (`canary`). One with `steps` goes through them first.
 //!
 //! A slot whose new task does not run within the progress deadline counts as failed, whatever it waits
 //! for: an update that finds no node ends in its failure action as well.
@@ -44,10 +44,12 @@ mod control;
 pub(crate) mod error_rates;
 mod judge;
 mod known;
+mod latency;
 mod message;
 pub(crate) mod preflight;
 mod revisions;
 mod slot;
+mod steps;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -56,6 +58,7 @@ pub use begin::{begin_side_update, begin_update, new_service, with_previous_spec
 pub use canary::edge_canary;
 pub use control::{ControlError, cancel, pause, promote, resume};
 pub use error_rates::{ErrorRates, Responses};
+pub use latency::Latencies;
 pub use revisions::{GoBack, RollbackError, begin_rollback};
 
 use crate::{
@@ -99,8 +102,7 @@ pub(crate) fn decide(
                 known.0.insert(service.id, view.known);
             }
         } else if let Some(rollout) = reopened(state, scope, service, moment.now) {
-            let rollout = Box::new(rollout);
-            decision.propose(unchanged(service), [Change::PutRollout { service: service.id, rollout }]);
+            put(service, rollout, &mut decision);
         }
     }
     decision
@@ -144,18 +146,15 @@ fn carry_on(
         }
     }
     view.begin_slots(state, liveness, ids, decision);
-    let is_finished = view.is_finished(state);
-    if is_finished && let Some(until) = error_rates::awaited_until(view) {
-        decision.wake(until);
-    } else if is_finished {
-        let rollout = Box::new(message::finished(view, now));
-        decision.propose(unchanged(service), [Change::PutRollout { service: service.id, rollout }]);
-        return;
+    if view.is_finished(state) {
+        match (steps::next(state, view), error_rates::awaited_until(view)) {
+            (Some(steps::Next::Shift(shifted)), _) => return put(service, shifted, decision),
+            (Some(steps::Next::Wait(until)), _) | (None, Some(until)) => decision.wake(until),
+            (None, None) => return put(service, message::finished(view, now), decision),
+        }
     }
     if view.awaits_promotion() {
-        let rollout = Box::new(message::held(view, now));
-        decision.propose(unchanged(service), [Change::PutRollout { service: service.id, rollout }]);
-        return;
+        return put(service, message::held(view, now), decision);
     }
     view.ask_to_be_woken(state, decision);
     let (message, counts) = (message::in_progress(state, view), view.counts());
@@ -172,4 +171,11 @@ fn carry_on(
         };
         decision.propose(unchanged(service), [change]);
     }
+}
+
+fn put(service: &Service, rollout: Rollout, decision: &mut Decision) {
+    decision.propose(
+        unchanged(service),
+        [Change::PutRollout { service: service.id, rollout: Box::new(rollout) }],
+    );
 }

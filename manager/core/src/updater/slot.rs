@@ -16,7 +16,7 @@ use crate::{
         followers,
         slots::{SlotTasks, age},
     },
-    state::{Change, State},
+    state::{Change, State, derived::services::runs_beside},
 };
 use proto::model::{
     DesiredState, IdSource, NodeState, RestartCondition, RolloutConfig, RolloutOrder, Service, SlotKey,
@@ -88,6 +88,12 @@ pub(super) fn newest_current<'a>(slot: &SlotTasks<'a>, service: &Service) -> Opt
     slot.live().filter(is_current).max_by_key(|task| age(task))
 }
 
+/// Returns a task of the service's current spec that has failed, and has not been replaced yet.
+pub(super) fn failed_current<'a>(slot: &SlotTasks<'a>, service: &Service) -> Option<&'a Task> {
+    slot.live()
+        .find(|task| task.task_version == service.task_version && task.status.state == TaskState::Failed)
+}
+
 /// Sees how far slots have come.
 pub(super) struct Observer<'a> {
     pub state: &'a State,
@@ -116,6 +122,11 @@ impl Observer<'_> {
         // Since when a task is tried, and since when it runs.
         let (task, tried, runs) = match before {
             None => return self.adopt(slot),
+            Some(SlotProgress::Done { failed: false, .. })
+                if runs_beside(self.service).is_some() && failed_current(slot, self.service).is_some() =>
+            {
+                return Some(SlotProgress::Done { at: self.moment.now, failed: true });
+            }
             Some(done @ SlotProgress::Done { .. }) => return slot.is_filled(self.service).then_some(done),
             Some(SlotProgress::Replacing { task, since }) => (task, since, None),
             Some(SlotProgress::Watching { task, since }) => (task, self.moment.now, Some(since)),

@@ -145,7 +145,10 @@ impl<'a> View<'a> {
             Some(SlotProgress::Done { .. }) | None => None,
         };
         if matches!(progress, SlotProgress::Done { failed: true, .. }) {
-            self.culprit = self.culprit.or(task_of(before).map(|task| task.id));
+            let has_just_failed = before != Some(progress);
+            let task = task_of(before)
+                .or_else(|| slot::failed_current(slot, self.service).filter(|_| has_just_failed));
+            self.culprit = self.culprit.or(task.map(|task| task.id));
         }
         if let Some(task) = task_of(Some(progress)).filter(|task| task.preflight) {
             self.known.under_way.preflights.insert(slot.key, task.id);

@@ -207,7 +207,7 @@ impl ControlService {
             manager_core::backups::before_release(&state, stack.as_str(), Clock::wall(), &mut RandomIds);
         let mut options = request.options;
         // An explicit pause that the cluster cannot store yet applies to the whole release.
-        let mut updates = request.spec.services.iter().filter_map(|one| one.spec.as_ref()?.update);
+        let mut updates = request.spec.services.iter().filter_map(|one| one.spec.as_ref()?.update.as_ref());
         options.rollback_on_failure &=
             state.has_default_rollbacks() || !updates.any(|it| it.pause_is_explicit);
         let mut deployment = Deployment { spec, contents, logins, origin, options, replaced, snapshot };

@@ -87,6 +87,7 @@ pub fn check_request_options(spec: &ServiceSpec) -> Result<(), Problems> {
     }
     for (option, value) in [
         (field::UPDATE_CANARY_WEIGHT, spec.update.canary_weight),
+        (field::UPDATE_CANARY_STEPS, spec.update.canary_steps.first().copied()),
         (field::UPDATE_MAX_ERROR_RISE, spec.update.max_error_rise),
     ] {
         if value.is_some() {

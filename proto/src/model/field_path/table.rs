@@ -45,6 +45,8 @@ fields! {
         UPDATE_PROGRESS_DEADLINE: "update.progress_deadline_ms", "--update-progress-deadline";
         UPDATE_CANARY: "update.canary", "--update-canary";
         UPDATE_CANARY_WEIGHT: "update.canary_weight", "--update-canary-weight";
+        UPDATE_CANARY_STEPS: "update.canary_steps", "--update-canary-steps";
+        UPDATE_CANARY_INTERVAL: "update.canary_interval_ms", "--update-canary-interval";
         UPDATE_MAX_ERROR_RISE: "update.max_error_rise", "--update-max-error-rise";
         ROLLBACK_DELAY: "rollback.delay_ms", "--rollback-delay";
         ROLLBACK_FAILURE_ACTION: "rollback.failure_action", "--rollback-failure-action";

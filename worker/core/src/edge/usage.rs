@@ -24,8 +24,8 @@ struct ServiceUsage {
     totals: Sample,
     /// The totals at earlier reports, oldest first.
     samples: VecDeque<(Duration, Sample)>,
-    /// The responses and errors of each task version since the previous report.
-    versions: BTreeMap<u64, (u64, u64)>,
+    /// The responses of each task version since the previous report.
+    versions: BTreeMap<u64, VersionResponses>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -55,9 +55,13 @@ impl RequestMeter {
         usage.totals.active_micros = usage.totals.active_micros.saturating_add(increase.active_micros);
         let has_room = usage.versions.len() < VERSIONS_MAX || usage.versions.contains_key(&key.task_version);
         if key.task_version != 0 && increase.total() > 0 && has_room {
-            let (total, errors) = usage.versions.entry(key.task_version).or_default();
-            (*total, *errors) =
-                (total.saturating_add(increase.total()), errors.saturating_add(increase.errors()));
+            let version = usage.versions.entry(key.task_version).or_default();
+            version.total = version.total.saturating_add(increase.total());
+            version.errors = version.errors.saturating_add(increase.errors());
+            version.latency.resize(increase.latency.len(), 0);
+            for (sum, count) in version.latency.iter_mut().zip(increase.latency) {
+                *sum = sum.saturating_add(count);
+            }
         }
     }
 
@@ -89,7 +93,7 @@ impl ServiceUsage {
             per_second: (self.totals.responses - before.responses) as f64 / seconds,
             concurrency: (self.totals.active_micros - before.active_micros) as f64 / 1e6 / seconds,
             versions: versions
-                .map(|(task_version, (total, errors))| VersionResponses { task_version, total, errors })
+                .map(|(task_version, responses)| VersionResponses { task_version, ..responses })
                 .collect(),
         }
     }
@@ -107,8 +111,9 @@ mod tests {
 
     fn add(meter: &mut RequestMeter, service: &str, task_version: u64, successes: u64, errors: u64) {
         let key = SeriesKey { service_id: service.to_owned(), task_version, ..SeriesKey::default() };
-        let counts =
+        let mut counts =
             Counts { responses: [0, successes, 0, 0, errors], active_micros: 3_000_000, ..Counts::default() };
+        counts.latency[0] = successes;
         meter.add(&key, &counts);
     }
 
@@ -118,7 +123,8 @@ mod tests {
         add(&mut meter, "web", 7, 8, 2);
         add(&mut meter, "web", 0, 0, 10);
         add(&mut meter, "other", 7, 100, 0);
-        let versions = vec![VersionResponses { task_version: 7, total: 10, errors: 2 }];
+        let latency = [&[8][..], &[0; 11]].concat();
+        let versions = vec![VersionResponses { task_version: 7, total: 10, errors: 2, latency }];
         let expected =
             ServiceRequests { service_id: "web".to_owned(), per_second: 10.0, concurrency: 3.0, versions };
         assert_eq!(meter.report(Duration::from_secs(2)), [expected]);

@@ -76,8 +76,8 @@ fn docker_spec(stored: wire::ServiceSpec, with_defaults: bool) -> Spec {
     let default_log = wire::LogConfig::from(&LogConfig::default());
     let log = stored.task.as_ref().and_then(|task| task.log.as_ref());
     let omits_log = is_omitted(LOG) && log == Some(&default_log);
-    let omits_update = is_omitted(UPDATE) && stored.update.is_some_and(is_default);
-    let omits_rollback = is_omitted(ROLLBACK) && stored.rollback.is_some_and(is_default);
+    let omits_update = is_omitted(UPDATE) && stored.update.clone().is_some_and(is_default);
+    let omits_rollback = is_omitted(ROLLBACK) && stored.rollback.clone().is_some_and(is_default);
     let mut spec = spelling::apply(stored);
     spec.task_template.adapt_to_docker(omits_log);
     spec.update_config.take_if(|_| omits_update);

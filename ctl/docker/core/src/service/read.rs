@@ -186,6 +186,8 @@ impl UpdateConfig {
             progress_deadline_ms: self.progress_deadline.map(millis),
             canary: self.canary,
             canary_weight: self.canary_weight,
+            canary_steps: self.canary_steps,
+            canary_interval_ms: self.canary_interval.map(millis),
             max_error_rise: self.max_error_rise,
             order_is_default: false,
             pause_is_explicit: false,

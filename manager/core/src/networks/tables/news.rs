@@ -1,6 +1,6 @@
 //! What of a network's table has to be worked out anew after the state has changed.
 
-use super::Table;
+use super::{Table, table::is_shifting};
 use crate::{
     networks::others_holding,
     state::{IpamOwner, State, derived::services::uses_network},
@@ -35,7 +35,8 @@ impl News {
             (Some(was), Some(is)) => {
                 // The previous spec's filters last as long as its rollout.
                 let key = |it: &Service| {
-                    (it.spec_version, it.removing, it.rollout.as_ref().map(|it| it.state.is_unsettled()))
+                    let is_unsettled = it.rollout.as_ref().map(|it| it.state.is_unsettled());
+                    (it.spec_version, it.removing, is_unsettled, is_shifting(it))
                 };
                 key(was) != key(is) || was.vips != is.vips || was.chosen_ports != is.chosen_ports
             }

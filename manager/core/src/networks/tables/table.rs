@@ -7,7 +7,7 @@ use crate::{
     state::{
         Map, State,
         derived::{
-            services::uses_network,
+            services::{runs_beside, step_weight, uses_network},
             tasks::{holds_node, is_live},
         },
         invariants::ports,
@@ -78,8 +78,8 @@ impl Table {
         self.draining.retain(|task, _| !endpoints.contains_key(task));
         let is_owner = state.service(id).is_some_and(|service| !state.followers_of(&service.spec).is_empty());
         let siblings = Vec::from_iter(endpoints.keys().copied().filter(|_| is_owner));
-        let outdated = state.service(id).map(|it| outdated_beside(state, it, tasks)).unwrap_or_default();
-        for &id in tasks.iter().chain(&siblings).chain(&outdated) {
+        let beside = state.service(id).map(|it| in_same_slots(state, it, tasks)).unwrap_or_default();
+        for &id in tasks.iter().chain(&siblings).chain(&beside) {
             endpoints.remove(&id);
             by_hand.remove(&id);
             let Some((task, found)) =
@@ -294,27 +294,39 @@ fn endpoint(state: &State, network: &Network, task: &Task) -> Option<NetworkEndp
     Some(NetworkEndpoint { slot: task.slot, number, node, state, hostname, task_version })
 }
 
-/// Returns whether a task of the current version serves an outdated task's slot. A standby then gets no new connections.
+/// Returns whether a task leaves new connections to one of another version in its slot: a standby does, and so does a new task
+/// until its canary steps reach 100%. Until then both serve in the ingress network, where the proxies apply the weight.
 fn is_replaced(state: &State, network: &Network, task: &Task) -> bool {
-    let Some(service) = state.service(task.service) else { return false };
-    task.task_version != service.task_version
-        && service.spec.uses_ingress_network()
-        && state.tasks_in(service.id, task.slot).any(|heir| {
-            heir.task_version == service.task_version
-                && is_live(heir)
-                && serves(state, heir)
-                && number_of(heir, network).is_some()
+    let Some(service) = state.service(task.service).filter(|it| it.spec.uses_ingress_network()) else {
+        return false;
+    };
+    let preferred = match runs_beside(service).filter(|_| is_shifting(service)) {
+        Some(_) if network.spec.ingress => return false,
+        Some(previous) => previous.task_version,
+        None => service.task_version,
+    };
+    task.task_version != preferred
+        && state.tasks_in(service.id, task.slot).any(|other| {
+            other.task_version == preferred
+                && is_live(other)
+                && serves(state, other)
+                && number_of(other, network).is_some()
         })
 }
 
+/// Returns whether the old tasks of a gradual update still get requests.
+pub(super) fn is_shifting(service: &Service) -> bool {
+    step_weight(service).is_some_and(|weight| weight < 100)
+}
+
 /// Returns the tasks for which [`is_replaced`] may have changed with others.
-fn outdated_beside(state: &State, service: &Service, changed: &BTreeSet<TaskId>) -> BTreeSet<TaskId> {
+fn in_same_slots(state: &State, service: &Service, changed: &BTreeSet<TaskId>) -> BTreeSet<TaskId> {
     if !service.spec.uses_ingress_network() {
         return BTreeSet::new();
     }
     let slots = changed.iter().filter_map(|&id| state.task(id)).map(|task| task.slot);
     let tasks = slots.flat_map(|slot| state.tasks_in(service.id, slot));
-    tasks.filter(|it| it.task_version != service.task_version && is_live(it)).map(|it| it.id).collect()
+    tasks.filter(|it| is_live(it) && !changed.contains(&it.id)).map(|it| it.id).collect()
 }
 
 /// Takes the tasks whose followers are not ready out of the balancing, unless no other would be left. One failing application

@@ -35,8 +35,7 @@ impl Site {
 
     /// Reports ten responses per second, of which `errors` are 5xx.
     fn serve(&mut self, seconds: u32, errors: u64) {
-        let (nginx, responses) =
-            (self.shop.0.service(self.shop.id("nginx")), Responses { total: 10, errors });
+        let (nginx, responses) = (self.shop.0.service(self.shop.id("nginx")), Responses::new(10, errors));
         let harness = &mut self.shop.0;
         for _ in 0..seconds {
             self.updates.record(&nginx, nginx.task_version, responses, harness.now);

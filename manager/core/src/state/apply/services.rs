@@ -3,6 +3,7 @@
 use super::{Refusal, deleted, put};
 use crate::state::{
     Event, Expect, IpamOwner, NewRun, ObjectId, State,
+    derived::services::step_weight,
     invariants::{ports, route_claims::check_service_put},
 };
 use proto::model::{
@@ -65,13 +66,20 @@ impl State {
     }
 
     pub(super) fn put_rollout(&mut self, id: ServiceId, rollout: &Rollout) -> Option<Event> {
-        self.change_service(id, |service| {
+        let weight = |state: &Self| state.service(id).and_then(|service| step_weight(service));
+        let before = weight(self);
+        let event = self.change_service(id, |service| {
             if service.rollout.as_ref() == Some(rollout) {
                 return false;
             }
             service.rollout = Some(rollout.clone());
             true
-        })
+        });
+        // A canary step decides which version gets connections.
+        if weight(self) != before {
+            self.touch_networks_of_service(id);
+        }
+        event
     }
 
     pub(super) fn change_rollout(

@@ -1,7 +1,7 @@
 //! The spec that each slot of a service runs, its networks, and its spare replicas.
 
 use crate::state::State;
-use proto::model::{Network, PreviousSpec, RolloutState, Service, ServiceSpec, SlotKey};
+use proto::model::{Network, PreviousSpec, RolloutReason, RolloutState, Service, ServiceSpec, SlotKey};
 use std::sync::Arc;
 
 /// Returns the spec and the task version for a slot's next task.
@@ -29,6 +29,23 @@ pub(crate) fn holds_back(service: &Service) -> Option<&PreviousSpec> {
     // A manual return to the version that every slot had needs no canary.
     let is_new = |previous: &&PreviousSpec| previous.task_version != service.task_version;
     service.previous.as_ref().filter(|_| goes_forward && service.spec.update.canary > 0).filter(is_new)
+}
+
+/// Returns the spec whose tasks keep running beside the new ones until the last canary step has passed.
+pub(crate) fn runs_beside(service: &Service) -> Option<&PreviousSpec> {
+    let rollout = service.rollout.as_ref()?;
+    let is_gradual = rollout.state.is_unsettled()
+        && !service.spec.update.canary_steps.is_empty()
+        && (!rollout.promoted || rollout.step.is_some());
+    service.previous.as_ref().filter(|previous| is_gradual && previous.task_version != service.task_version)
+}
+
+/// Returns the percentage of routed requests for the new tasks of a gradual update. One that has failed gets none.
+pub(crate) fn step_weight(service: &Service) -> Option<u8> {
+    let rollout = runs_beside(service).and(service.rollout.as_ref())?;
+    let has_failed =
+        rollout.state == RolloutState::Paused && rollout.reason != Some(RolloutReason::PausedByUser);
+    Some(rollout.step.filter(|_| !has_failed).map_or(0, |step| step.weight))
 }
 
 /// Returns the spec of a job's current run, if the job has since been updated for its next run.

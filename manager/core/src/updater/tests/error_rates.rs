@@ -4,7 +4,7 @@ use super::{harness, images, rollout, web};
 use crate::{
     requests::service::Control,
     testing::{ServiceBuilder, TestHarness},
-    updater::{ErrorRates, Responses, edge_canary},
+    updater::{ErrorRates, Latencies, Responses, edge_canary},
 };
 use proto::model::{FailureAction, RolloutOrder, RolloutState, ServiceId};
 use std::time::Duration;
@@ -36,7 +36,7 @@ impl Scene {
     /// Records responses and judges as the leader does; returns the state of the rollout.
     fn respond(&mut self, task_version: u64, total: u64, errors: u64) -> Option<RolloutState> {
         let now = self.harness.now;
-        self.rates.record(&self.harness.service(self.id), task_version, Responses { total, errors }, now);
+        self.rates.record(&self.harness.service(self.id), task_version, Responses::new(total, errors), now);
         while let Some(transaction) = self.rates.judge(&self.harness.state, now).pop() {
             self.harness.apply(&transaction);
         }
@@ -192,4 +192,34 @@ fn the_last_good_task_stays_without_traffic_and_gets_all_of_it_with_the_verdict(
     scene.harness.settle();
     assert_eq!(images(&scene.harness, scene.id), "app:1 x2");
     assert!(scene.harness.live(scene.id).iter().any(|task| task.id == standby));
+}
+
+#[test]
+fn a_step_fails_on_slow_responses_after_its_first_half() {
+    let service = web().order(RolloutOrder::StartFirst).update(|config| {
+        (config.canary_steps, config.failure_action) = (vec![5], FailureAction::Rollback);
+    });
+    let mut scene = Scene::new(service);
+    let respond = |scene: &mut Scene, version, counts: &[u64]| {
+        let responses = Responses { latencies: Latencies::new(counts), ..Responses::new(100, 0) };
+        scene.rates.record(&scene.harness.service(scene.id), version, responses, scene.harness.now);
+        scene.respond(version, 0, 0)
+    };
+    let (old, slow) = (scene.old_version, [0, 0, 0, 0, 0, 0, 100]);
+    respond(&mut scene, old, &[100]);
+    scene.harness.update_image(scene.id, "app:2");
+    scene.harness.run_for(Duration::from_secs(20));
+    let new = scene.harness.service(scene.id).task_version;
+    assert_eq!(respond(&mut scene, new, &slow), Some(RolloutState::Updating), "the tasks are warming up");
+    scene.harness.run_for(Duration::from_secs(30));
+    assert_eq!(respond(&mut scene, new, &slow), Some(RolloutState::RollingBack));
+    assert_eq!(
+        edge_canary(&scene.harness.service(scene.id)).map(|it| (it.task_version, it.weight)),
+        Some((new, 0))
+    );
+    let cause = rollout(&scene.harness, scene.id).cause.unwrap();
+    assert!(
+        cause.contains("slow responses: 100.0% of 100 responses of the new tasks took over 100 ms"),
+        "{cause}"
+    );
 }

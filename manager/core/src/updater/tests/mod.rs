@@ -1,6 +1,7 @@
 //! Rollouts from beginning to end.
 
 mod canaries;
+mod canary_steps;
 mod control;
 mod costs;
 mod deadline;
