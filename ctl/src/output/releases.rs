@@ -38,7 +38,7 @@ pub fn row(release: &Release, shorten: bool, now_ms: i64) -> Row {
         ("Created", Value::from(times::ago(release.created_at, now_ms))),
         ("User", Value::from(words::release_user(release))),
         ("Commit", Value::from(commit)),
-        ("Outcome", Value::from(words::release(release.state()))),
+        ("Outcome", Value::from(words::release(release))),
         ("Message", Value::from(release.message.as_str())),
         ("Changed", Value::from(names(release, |service| service.changed && !service.withdrawn))),
         ("Restores", Value::from(restores)),

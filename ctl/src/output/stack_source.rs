@@ -48,7 +48,7 @@ fn row(run: &StackRun, now_ms: i64) -> String {
         times::ago(run.started_at, now_ms),
         words::run_trigger(run.trigger()).to_owned(),
         words::short_commit(&run.commit),
-        words::run(run.state()).to_owned(),
+        words::run(run).to_owned(),
         if run.release > 0 { run.release.to_string() } else { String::new() },
         one_line(&run.subject),
     ];
@@ -60,7 +60,7 @@ pub fn json(source: &StackSource) -> Value {
     let run = |run: &StackRun| {
         json!({
             "Number": run.number,
-            "State": words::run(run.state()),
+            "State": words::run(run),
             "Trigger": words::run_trigger(run.trigger()),
             "Commit": run.commit,
             "Subject": run.subject,

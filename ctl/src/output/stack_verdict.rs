@@ -22,6 +22,8 @@ pub struct Member {
     pub is_retried: bool,
     /// Whether its own `failure_action` is restoring its previous spec.
     pub is_rolling_back: bool,
+    /// Whether its update waits for the promotion of another service.
+    pub follows_promotion: bool,
 }
 
 impl Member {
@@ -117,7 +119,8 @@ fn success(spec: &StackSpec, state: State, members: &[Member]) -> Option<Verdict
         if member.is_applied && (member.outcome().is_some() || state != State::Running) {
             member.is_paused_step() || matches!(member.outcome(), Some(Outcome::Converged | Outcome::Held(_)))
         } else {
-            held.iter().any(|name| release_order::with_dependencies(spec, &member.part.name).contains(*name))
+            let depends_on = |name| release_order::with_dependencies(spec, &member.part.name).contains(name);
+            held.iter().any(|name| member.follows_promotion || depends_on(*name))
         }
     };
     match (members.iter().all(is_done), held.is_empty()) {
@@ -144,7 +147,7 @@ mod tests {
     fn member(outcome: Option<Outcome>) -> Member {
         let part =
             Part { name: "app".into(), step: Some(Step { outcome, ..stack_progress::pending(1, "") }) };
-        Member { part, is_applied: true, is_retried: false, is_rolling_back: false }
+        Member { part, is_applied: true, is_retried: false, is_rolling_back: false, follows_promotion: false }
     }
 
     fn crashed() -> Member {
@@ -204,6 +207,8 @@ mod tests {
         members[1].part.name = "new".into();
         assert_eq!(success(&spec, State::Running, &members), Some(Verdict::Held));
         assert_eq!(success(&StackSpec::default(), State::Running, &members), None);
+        (members[1].is_applied, members[1].follows_promotion) = (false, true);
+        assert_eq!(success(&StackSpec::default(), State::Running, &members), Some(Verdict::Held));
     }
 
     #[test]

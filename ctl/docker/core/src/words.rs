@@ -5,6 +5,9 @@ use proto::{
     wire::{self, DesiredState, RolloutState, TaskState, min_available::Amount, service_spec::Mode},
 };
 
+/// The state of a release or run whose canaries wait for a user.
+const AWAITING_PROMOTION: &str = "awaiting-promotion";
+
 /// Says that a word is none of those that are known.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("unknown value `{word}`: use {}", known.join(", "))]
@@ -14,9 +17,10 @@ pub struct WordError {
 }
 
 /// Returns the outcome of a release.
-pub fn release(state: wire::release::State) -> &'static str {
+pub fn release(release: &wire::Release) -> &'static str {
     use wire::release::State;
-    match state {
+    match release.state() {
+        _ if release.awaits_promotion => AWAITING_PROMOTION,
         State::Running => "running",
         State::Succeeded => "succeeded",
         State::Failed => "failed",
@@ -31,9 +35,10 @@ pub fn release_user(release: &wire::Release) -> &str {
 }
 
 /// Returns the state of a run of a followed stack.
-pub fn run(state: wire::stack_run::State) -> &'static str {
+pub fn run(run: &wire::StackRun) -> &'static str {
     use wire::stack_run::State;
-    match state {
+    match run.state() {
+        _ if run.awaits_promotion => AWAITING_PROMOTION,
         State::Running => "running",
         State::Succeeded => "succeeded",
         State::Failed => "failed",
@@ -64,8 +69,10 @@ pub fn source_state(source: &wire::StackSource) -> String {
             format!("deploying {}", short_commit(&last.commit))
         }
         Some(last) if git.requested_run == 0 => match last.state() {
-            wire::stack_run::State::Succeeded => format!("follows Git at {}", short_commit(&last.commit)),
-            state => format!("run {} {}", last.number, run(state)),
+            wire::stack_run::State::Succeeded if !last.awaits_promotion => {
+                format!("follows Git at {}", short_commit(&last.commit))
+            }
+            _ => format!("run {} {}", last.number, run(last)),
         },
         _ => "fetching".to_owned(),
     }

@@ -126,17 +126,23 @@ fn cause(own: &[&Task]) -> String {
 pub(crate) fn rollouts(observed: &Observed) -> Check {
     let paused = |service: &Service| {
         let rollout = service.rollout.as_ref()?;
-        let (harm, verbs) = match rollout.state() {
-            RolloutState::Paused => (Harm::Degraded, vec!["rollback", "rollout resume"]),
-            RolloutState::RollbackPaused => (Harm::Degraded, vec!["rollout resume"]),
-            RolloutState::AwaitingPromotion => (Harm::Progress, vec!["promote", "rollback"]),
+        let verbs = match rollout.state() {
+            RolloutState::Paused => vec!["rollback", "rollout resume"],
+            RolloutState::RollbackPaused => vec!["rollout resume"],
             _ => return None,
         };
         let commands: Vec<_> =
             verbs.iter().map(|verb| format!("shoal service {verb} {}", service_name(service))).collect();
-        let problem = Object::service(service).problem(harm, rollout.message.clone(), &commands[0]);
+        let problem = Object::service(service).problem(Harm::Degraded, rollout.message.clone(), &commands[0]);
         Some(problem.advise(&format!("run '{}'", commands.join("' or '"))))
     };
     let problems: Vec<_> = observed.live_services().filter_map(paused).collect();
-    Check::new(format!("{} paused", problems.len()), problems)
+    let mut summary = format!("{} paused", problems.len());
+    let is_held =
+        |it: &&Service| it.rollout.as_ref().is_some_and(|it| it.state() == RolloutState::AwaitingPromotion);
+    let held: Vec<_> = observed.live_services().filter(is_held).map(service_name).collect();
+    if let Some(first) = held.first() {
+        summary += &format!("; awaiting promotion: {} (run 'shoal service promote {first}')", some_of(&held));
+    }
+    Check::new(summary, problems)
 }

@@ -65,7 +65,9 @@ impl Wait<'_> {
             }
         };
         if !self.args.quiet {
-            self.session.printer.note(&format!("verify: Stack {stack} converged"));
+            let state =
+                if outcome == DeployOutcome::Succeeded { "converged" } else { "is awaiting promotion" };
+            self.session.printer.note(&format!("verify: Stack {stack} {state}"));
         }
         route::report(self.session, client.clone(), self.services, self.args).await?;
         Ok(outcome)
@@ -101,6 +103,7 @@ impl Wait<'_> {
                     }
                     Some(entry) if entry.withdrawn => {}
                     Some(entry) if !entry.waiting_for.is_empty() => {
+                        member.follows_promotion = entry.follows_promotion;
                         let reason = format!("{}; the current tasks stay", entry.waiting_for);
                         member.part.step = Some(stack_progress::pending(service.desired_tasks, &reason));
                     }
@@ -150,7 +153,13 @@ fn new_member(service: &Service, release: Option<&Release>) -> Member {
     let name = service.spec.as_ref().map_or(&service.id, |spec| &spec.name).clone();
     let is_retried =
         entry(release, &name).is_some_and(|it| it.is_step || (it.changed && service.job.is_some()));
-    Member { part: Part { name, step: None }, is_applied: false, is_retried, is_rolling_back: false }
+    Member {
+        part: Part { name, step: None },
+        is_applied: false,
+        is_retried,
+        is_rolling_back: false,
+        follows_promotion: false,
+    }
 }
 
 fn entry<'a>(release: Option<&'a Release>, name: &str) -> Option<&'a ReleaseService> {

@@ -40,7 +40,7 @@ fn card(cx: &Context, stack: &str, release: &Release, before: Option<&Release>, 
         article.card.revision id={ "release-" (release.number) } {
             header {
                 strong { "Release " (release.number) }
-                (tone.badge(words::release(release.state())))
+                (tone.badge(words::release(release)))
                 (ui::code(&words::short_commit(&release.commit)))
                 span.muted { "by " (words::release_user(release)) }
                 (cx.time(release.created_at))

@@ -106,7 +106,7 @@ fn runs(cx: &Context, source: &StackSource, git: &GitSource) -> Html {
             article.card.revision id={ "run-" (run.number) } {
                 header {
                     strong { "Run " (run.number) }
-                    (tone(run.state()).badge(words::run(run.state())))
+                    (tone(run.state()).badge(words::run(run)))
                     a href=[url.as_ref().map(|url| url.commit_page(&run.commit))] rel="noreferrer" { (ui::code(&words::short_commit(&run.commit))) }
                     span.muted { (words::run_trigger(run.trigger())) }
                     @if run.release > 0 {

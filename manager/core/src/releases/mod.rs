@@ -26,7 +26,7 @@ mod unseen_steps;
 mod verdict;
 
 pub(crate) use drive::decide;
-pub use order::{is_step, waiting_for};
+pub use order::{awaited_canary, awaits_promotion, is_step, waiting_for};
 pub use rollback::{RollbackError, rollback};
 pub use route_check::RouteRates;
 pub use start::{Deployment, Started, deploy, restarted_dependents};

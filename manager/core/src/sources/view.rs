@@ -29,7 +29,7 @@ pub fn view(
     }
     if let (Some(git), Some(repository)) = (&mut view.git, &source.repository) {
         let runs = repository.runs.iter().filter(|run| run.number >= first_run);
-        git.runs = runs.map(|run| of_run(run, is_operator)).collect();
+        git.runs = runs.map(|run| of_run(state, stack, run, is_operator)).collect();
     }
     view
 }
@@ -70,11 +70,16 @@ fn summary(state: &State, user: Option<&User>, stack: &Name, source: &Source) ->
         has_text: source.text.is_some(),
         text: String::new(),
         is_suspended: source.is_suspended,
-        git: source.repository.as_ref().map(|repository| of_repository(state, user, repository)),
+        git: source.repository.as_ref().map(|repository| of_repository(state, user, stack, repository)),
     }
 }
 
-fn of_repository(state: &State, user: Option<&User>, repository: &Repository) -> wire::GitSource {
+fn of_repository(
+    state: &State,
+    user: Option<&User>,
+    stack: &Name,
+    repository: &Repository,
+) -> wire::GitSource {
     let site = state.cluster().and_then(|it| it.spec.edge.dashboard.as_ref()).filter(|_| is_operator(user));
     let (failure, last) = (repository.fetch_failure.as_ref(), repository.runs.last());
     wire::GitSource {
@@ -90,11 +95,14 @@ fn of_repository(state: &State, user: Option<&User>, repository: &Repository) ->
         fetch_error: failure.map(|it| it.reason.clone()).unwrap_or_default(),
         failing_since: failure.map_or(0, |it| it.since.0),
         requested_run: repository.request.map_or(0, |_| last.map_or(0, |run| run.number) + 1),
-        runs: last.map(|run| of_run(run, false)).into_iter().collect(),
+        runs: last.map(|run| of_run(state, stack, run, false)).into_iter().collect(),
     }
 }
 
-fn of_run(run: &Run, has_output: bool) -> wire::StackRun {
+fn of_run(state: &State, stack: &Name, run: &Run, has_output: bool) -> wire::StackRun {
+    let latest = state.stack_named(stack).and_then(|stack| state.latest_release(stack.id));
+    let is_held = latest
+        .is_some_and(|it| run.release == Some(it.number) && crate::releases::awaits_promotion(state, it));
     let (state, ended_at) = match run.state {
         RunState::Running(_) => (stack_run::State::Running, 0),
         RunState::Succeeded(at) => (stack_run::State::Succeeded, at.0),
@@ -124,5 +132,6 @@ fn of_run(run: &Run, has_output: bool) -> wire::StackRun {
         output: if has_output { run.output.text.clone() } else { String::new() },
         output_offset: run.output.offset,
         needs_confirmation: run.needs_confirmation,
+        awaits_promotion: is_held && state == stack_run::State::Succeeded,
     }
 }

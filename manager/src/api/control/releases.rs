@@ -155,6 +155,8 @@ pub(super) fn view(state: &State, release: &Release) -> wire::Release {
         is_step: releases::is_step(&release.spec, &spec.name),
         waiting_for: releases::waiting_for(state, release, &spec.name).unwrap_or_default(),
         withdrawn: !release.is_running() && release.withholds(&spec.name),
+        follows_promotion: release.withholds(&spec.name)
+            && releases::awaited_canary(release, &spec.name).is_some(),
     };
     let (outcome, failure) = match &release.progress.end {
         None => (release::State::Running, None),
@@ -175,6 +177,7 @@ pub(super) fn view(state: &State, release: &Release) -> wire::Release {
             .map_or_else(|| release.origin.snapshot.clone(), manager_core::backups::snapshot_id),
         restores: release.restores.unwrap_or(0),
         rollback_on_failure: release.options.rollback_on_failure,
+        awaits_promotion: releases::awaits_promotion(state, release),
         services: release.spec.services.iter().map(service).collect(),
         failure: failure.map(|failure| wire::ReleaseFailure {
             service: failure.service.to_string(),

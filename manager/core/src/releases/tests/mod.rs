@@ -1,5 +1,6 @@
 //! Every pass of the harness is that of a new leader.
 
+mod canaries;
 mod health_grace;
 mod rollbacks;
 mod routes;
