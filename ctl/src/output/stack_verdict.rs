@@ -24,6 +24,8 @@ pub struct Member {
     pub is_rolling_back: bool,
     /// Whether its update waits for the promotion of another service.
     pub follows_promotion: bool,
+    /// Whether there is a release, and it leaves the service as it is.
+    pub is_unchanged: bool,
 }
 
 impl Member {
@@ -41,7 +43,7 @@ impl Member {
 /// The end of a wait.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The release has succeeded, and all services have converged.
+    /// The release has succeeded, and its services have converged.
     Converged,
     /// Only the promotion of a canary is missing.
     Held,
@@ -76,9 +78,9 @@ impl Failures {
         if state == State::Running && self.awaits_release {
             return success(spec, state, members);
         }
-        for member in
-            members.iter().filter(|it| !it.is_retried || (state == State::Succeeded && !it.is_paused_step()))
-        {
+        for member in members.iter().filter(|it| {
+            !it.is_unchanged && (!it.is_retried || (state == State::Succeeded && !it.is_paused_step()))
+        }) {
             if let Some(Outcome::Failed(failure)) = member.outcome() {
                 self.by_service.entry(member.part.name.clone()).or_insert_with(|| failure.clone());
             }
@@ -115,6 +117,12 @@ fn success(spec: &StackSpec, state: State, members: &[Member]) -> Option<Verdict
     let held = members.iter().filter(|member| matches!(member.outcome(), Some(Outcome::Held(_))));
     let held: Vec<&str> = held.map(|member| member.part.name.as_str()).collect();
     let is_done = |member: &Member| {
+        let step = member.part.step.as_ref().filter(|_| member.is_applied);
+        if step
+            .is_some_and(|step| member.is_unchanged || state == State::Succeeded && step.lacks_only_nodes())
+        {
+            return true;
+        }
         // A new service is applied at once, but its tasks wait for a held dependency too.
         if member.is_applied && (member.outcome().is_some() || state != State::Running) {
             member.is_paused_step() || matches!(member.outcome(), Some(Outcome::Converged | Outcome::Held(_)))
@@ -147,7 +155,14 @@ mod tests {
     fn member(outcome: Option<Outcome>) -> Member {
         let part =
             Part { name: "app".into(), step: Some(Step { outcome, ..stack_progress::pending(1, "") }) };
-        Member { part, is_applied: true, is_retried: false, is_rolling_back: false, follows_promotion: false }
+        Member {
+            part,
+            is_applied: true,
+            is_retried: false,
+            is_rolling_back: false,
+            is_unchanged: false,
+            follows_promotion: false,
+        }
     }
 
     fn crashed() -> Member {
@@ -220,5 +235,22 @@ mod tests {
     #[test]
     fn the_failed_services_own_rollback_is_waited_for() {
         assert_eq!(verdict(State::Failed, Member { is_rolling_back: true, ..member(None) }, false), None);
+    }
+
+    #[test]
+    fn a_service_that_was_down_before_neither_fails_nor_delays_a_release() {
+        use proto::wire::TaskState::{Pending, Starting};
+        for down in [crashed(), member(None)] {
+            assert_eq!(
+                verdict(State::Succeeded, Member { is_unchanged: true, ..down }, false),
+                Some(Verdict::Converged)
+            );
+        }
+        let with_task = |state| {
+            let mut member = member(None);
+            member.part.step.as_mut().unwrap().lines[0].state = Some(state);
+            verdict(State::Succeeded, member, false)
+        };
+        assert_eq!([Pending, Starting].map(with_task), [Some(Verdict::Converged), None]);
     }
 }

@@ -72,6 +72,7 @@ impl From<&Rollout> for wire::RolloutStatus {
             failed: rollout.counts.failed,
             cause: rollout.cause.clone().unwrap_or_default(),
             step_weight: rollout.step.map(|step| step.weight.into()),
+            unplaced: rollout.unplaced.map_or(0, Into::into),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{BegunSlots, TaskId, Timestamp};
 use serde::{Deserialize, Serialize};
-use std::{fmt, time::Duration};
+use std::{fmt, num::NonZeroU32, time::Duration};
 
 /// How a change of a service is brought to its tasks.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -208,6 +208,9 @@ pub struct Rollout {
     /// The current canary step, once the new tasks have started. Needs feature level 15.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<CanaryStep>,
+    /// The number of slots that had no node when it started. As many may stay without one. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unplaced: Option<NonZeroU32>,
 }
 
 /// One step of a gradual update.

@@ -96,6 +96,7 @@ async fn follow(
         match step.outcome {
             None => {}
             Some(Outcome::Converged) => {
+                step.shortfall(name(service)).into_iter().for_each(|warning| session.warn(warning));
                 display.done(&format!("verify: Service {} converged", name(service)));
                 return Ok(Some(watch.client));
             }

@@ -22,6 +22,7 @@ use crate::{
         times,
     },
 };
+use deployment::frontend::Output;
 use futures::stream::{self, LocalBoxStream, SelectAll, StreamExt};
 use proto::wire::{Release, ReleaseService, RolloutState, Service, ServiceView, StackSpec};
 use std::pin::pin;
@@ -121,7 +122,7 @@ impl Wait<'_> {
                 None => display.show(&all),
             }
             if let Some(verdict) = failures.verdict(self.spec, release.as_ref(), &members, now_ms) {
-                self.note_canaries(&members);
+                self.note_unfinished(&members, &verdict);
                 return Ok(Some(verdict));
             }
             let wake_ms =
@@ -140,8 +141,12 @@ impl Wait<'_> {
         }
     }
 
-    fn note_canaries(&self, members: &[Member]) {
+    fn note_unfinished(&self, members: &[Member], verdict: &Verdict) {
         for member in members {
+            let step = member.part.step.as_ref().filter(|_| *verdict == Verdict::Converged);
+            if let Some(warning) = step.and_then(|step| step.shortfall(&member.part.name)) {
+                self.session.warn(warning);
+            }
             if let Some(Outcome::Held(reason)) = member.outcome() {
                 self.session.printer.note(&format!("service {}: {reason}", member.part.name));
             }
@@ -151,6 +156,7 @@ impl Wait<'_> {
 
 fn new_member(service: &Service, release: Option<&Release>) -> Member {
     let name = service.spec.as_ref().map_or(&service.id, |spec| &spec.name).clone();
+    let is_unchanged = entry(release, &name).is_some_and(|it| !it.changed);
     let is_retried =
         entry(release, &name).is_some_and(|it| it.is_step || (it.changed && service.job.is_some()));
     Member {
@@ -158,6 +164,7 @@ fn new_member(service: &Service, release: Option<&Release>) -> Member {
         is_applied: false,
         is_retried,
         is_rolling_back: false,
+        is_unchanged,
         follows_promotion: false,
     }
 }

@@ -9,7 +9,7 @@ mod trouble;
 
 pub use trouble::{Failure, TRIES_FAILED, TRIES_REJECTED};
 
-use proto::wire::{RolloutState, RolloutStatus, Service, ServiceView};
+use proto::wire::{RolloutState, RolloutStatus, Service, ServiceView, TaskState};
 use slots::SlotView;
 use std::collections::{BTreeMap, BTreeSet};
 use trouble::Trouble;
@@ -50,7 +50,7 @@ pub struct Line {
     /// `web.1`.
     pub name: String,
     /// The state of the task that is to run there; `None` before there is one.
-    pub state: Option<proto::wire::TaskState>,
+    pub state: Option<TaskState>,
     /// Why it does not run, if that is known.
     pub reason: String,
     /// Why the task before it ended, if that is known.
@@ -74,6 +74,22 @@ pub struct Step {
     pub look_again_ms: Option<i64>,
     /// How it ended, once it has.
     pub outcome: Option<Outcome>,
+}
+
+impl Step {
+    /// Returns whether tasks are missing only because they have no node.
+    pub fn lacks_only_nodes(&self) -> bool {
+        let pending = self.lines.iter().filter(|line| line.state == Some(TaskState::Pending)).count();
+        !self.watching && self.arrived < self.wanted && self.arrived + pending >= self.wanted
+    }
+
+    /// Returns the warning for a service that lacks tasks at the end of a successful change.
+    pub fn shortfall(&self, service: &str) -> Option<String> {
+        let Self { arrived, wanted, .. } = self;
+        let has_pending = self.lines.iter().any(|line| line.state == Some(TaskState::Pending));
+        (arrived < wanted && (has_pending || !self.watching))
+            .then(|| format!("service {service} runs only {arrived} of {wanted} tasks: see 'shoal service explain {service}'"))
+    }
 }
 
 /// Follows one service from view to view.
@@ -129,10 +145,15 @@ impl Progress {
         let stage = rollout.map_or(RolloutState::Unspecified, RolloutStatus::state);
         // It runs when its time comes, which nobody waits for.
         let has_schedule = service.spec.as_ref().is_some_and(|spec| spec.schedule.is_some());
+        let pending = slots.iter().filter(|slot| slot.state == Some(TaskState::Pending)).count();
+        let excused = rollout.map_or(0, |it| pending.min(it.unplaced as usize));
         let complete = match &service.job {
             _ if has_schedule => true,
             Some(run) => run.ended_at.is_some() && run.failure.is_empty(),
-            None => wanted == Some(arrived) && !in_progress(stage),
+            None => {
+                wanted.is_some_and(|wanted| (arrived..=arrived + excused).contains(&wanted))
+                    && !in_progress(stage)
+            }
         };
 
         let rolled_wrong = self.rolled_wrong(rollout);

@@ -4,6 +4,7 @@ use super::order;
 use crate::{
     queries::{conditions, dependencies::is_reverted, slots::Slots},
     state::{Change, State},
+    updater::unplaced,
 };
 use proto::model::{
     DesiredState, GivenUp, JobEnd, JobRun, RestartCondition, RestartHistory, RolloutReason, RolloutState,
@@ -118,7 +119,9 @@ fn judge_service(state: &State, service: &Service, since: Timestamp) -> Verdict 
         TaskState::Running => status.is_ready(),
         other => other == TaskState::Complete && may_complete,
     };
-    if conditions::slots(state, service, has_arrived) >= conditions::wanted(state, service) {
+    let arrived = conditions::slots(state, service, has_arrived);
+    let wanted = conditions::wanted(state, service);
+    if arrived >= wanted || arrived > 0 && arrived + already_pending(state, service, since) >= wanted {
         let is_monitored = service.rollout.as_ref().is_some_and(|it| it.counts.failed == 0);
         return if is_monitored { Verdict::Done } else { Verdict::Ready };
     }
@@ -138,6 +141,18 @@ fn judge_service(state: &State, service: &Service, since: Timestamp) -> Verdict 
     } else {
         Verdict::Starting
     }
+}
+
+/// Returns the number of slots that stay pending as they were before a release that started at `since`.
+fn already_pending(state: &State, service: &Service, since: Timestamp) -> usize {
+    // Deploying the same files again must not turn a failure into a success.
+    if service.updated_at < since {
+        return 0;
+    }
+    let slots = Slots::of(state, service.id);
+    let pending = slots.iter().filter_map(|slot| unplaced::pending_task(state, &slot));
+    let (older, newer): (Vec<&Task>, Vec<&Task>) = pending.partition(|task| task.created_at < since);
+    older.len() + newer.len().min(service.rollout.as_ref().map_or(0, unplaced::allowed))
 }
 
 fn current_tasks<'a>(state: &'a State, service: &'a Service) -> impl Iterator<Item = &'a Task> {

@@ -1,7 +1,7 @@
 //! Groups: the tasks that wait for a node, those that are alike together.
 
 use crate::{networks::lacks_vip, queries::dependencies, state::State};
-use proto::model::{DesiredState, ServiceId, Task, TaskState};
+use proto::model::{DesiredState, Rollout, ServiceId, Task, TaskState};
 
 /// Tasks that are alike: there is at least one.
 pub(super) type Group<'t, 'a> = &'t [&'a Task];
@@ -20,9 +20,21 @@ pub(super) fn tasks(state: &State) -> Vec<&Task> {
     let mut tasks: Vec<&Task> =
         state.tasks_unplaced().map(AsRef::as_ref).filter(|task| waits(task)).collect();
     for of_service in tasks.chunk_by_mut(|one, next| one.service == next.service) {
-        of_service.sort_unstable_by_key(|task| (task.task_version, task.slot, task.id));
+        let rollout = degraded_rollout(state, of_service[0]);
+        of_service
+            .sort_unstable_by_key(|task| (task.task_version, gives_way(rollout, task), task.slot, task.id));
     }
     tasks
+}
+
+/// Returns the rollout of a task's service, if it is in progress and had slots without a node at its start.
+pub(super) fn degraded_rollout<'a>(state: &'a State, task: &Task) -> Option<&'a Rollout> {
+    state.service(task.service)?.rollout.as_ref().filter(|it| it.unplaced.is_some() && it.state.in_progress())
+}
+
+/// Returns whether a task that was pending before such a rollout leaves a freed node to the slot that is being replaced.
+pub(super) fn gives_way(rollout: Option<&Rollout>, task: &Task) -> bool {
+    rollout.is_some_and(|it| !it.slots.contains_key(&task.slot))
 }
 
 fn waits(task: &Task) -> bool {

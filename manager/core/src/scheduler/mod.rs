@@ -155,7 +155,8 @@ fn place<'a>(
     let twice = groups.windows(2).filter(|pair| pair[0][0].service == pair[1][0].service);
     let returning: Vec<ServiceId> = twice.map(|pair| pair[0][0].service).collect();
     priority::sort(state, &mut groups);
-    groups.sort_by_key(|group| group[0].owner.is_none());
+    let gives_way = |task| groups::gives_way(groups::degraded_rollout(state, task), task);
+    groups.sort_by_key(|group| (group[0].owner.is_none(), gives_way(group[0])));
     let rooms = match bound_to(state, &groups) {
         Some(nodes) => NodeSet::of(state, liveness, &nodes),
         None => NodeSet::new(state, liveness),

@@ -49,6 +49,7 @@ pub(super) fn add(harness: &mut TestHarness) {
     let update = &mut Arc::make_mut(&mut web.spec).update;
     (update.canary_steps, update.canary_interval) = (vec![5, 25], Some(std::time::Duration::from_secs(30)));
     web.rollout.as_mut().unwrap().step = Some(STEP);
+    web.rollout.as_mut().unwrap().unplaced = 2.try_into().ok();
     harness.change(Change::PutService(Box::new(web)));
     let mut shop = Stack::clone(harness.state.stack_named(&name("shop")).unwrap());
     Arc::make_mut(&mut shop.spec).variables = variables();
@@ -63,6 +64,7 @@ pub(super) fn assert_present(state: &State) {
     assert!(web.rollout.as_ref().unwrap().rolls_back);
     assert_eq!((&web.spec.update.canary_steps, web.spec.update.step_length().as_secs()), (&vec![5, 25], 30));
     assert_eq!(web.rollout.as_ref().unwrap().step, Some(STEP));
+    assert_eq!(web.rollout.as_ref().unwrap().unplaced, 2.try_into().ok());
     assert_eq!(state.stack_named(&name("shop")).unwrap().spec.variables, variables());
     assert_eq!(Source { revision: 0, ..state.source(&name("removed")).unwrap().clone() }, source());
 }

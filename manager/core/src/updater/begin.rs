@@ -181,6 +181,7 @@ pub(super) fn begun(state: RolloutState, cause: Option<String>, now: Timestamp) 
         awaits_responses: false,
         rolls_back: false,
         step: None,
+        unplaced: None,
     }
 }
 

@@ -14,8 +14,17 @@ pub(super) struct Unfinished {
     pub under_way: UnderWay,
 }
 
-/// Whether a task runs in a slot, and which slot it is: those in which none does go first.
-type SlotOrder = (bool, SlotKey);
+/// The order in which outdated slots are replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    /// No task runs, so it has nothing to lose.
+    Idle,
+    Running,
+    /// It has no node while only canaries are replaced, and would show nothing as one.
+    Unplaced,
+}
+
+type SlotOrder = (Rank, SlotKey);
 
 /// Those that are still to be begun.
 #[derive(Debug, Clone, Default)]
@@ -30,7 +39,7 @@ pub(super) struct Unbegun {
 
 impl Unbegun {
     pub fn forget(&mut self, slot: SlotKey) {
-        for place in [(false, slot), (true, slot)] {
+        for place in [Rank::Idle, Rank::Running, Rank::Unplaced].map(|rank| (rank, slot)) {
             self.outdated.remove(&place);
             self.unserved.remove(&place);
         }

@@ -41,6 +41,9 @@ pub(super) fn finished(view: &View<'_>, now: Timestamp) -> Rollout {
     if rollout.awaits_responses {
         text += "; too few requests to check for 5xx responses: raise --update-monitor";
     }
+    if view.excused > 0 {
+        text += &format!("; {} more had no node before, and still have none", view.excused);
+    }
     if view.left_out() > 0 {
         text += &format!("; {} more will be updated when their nodes are available again", view.left_out());
     }

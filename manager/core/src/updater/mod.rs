@@ -19,7 +19,7 @@
 //!    promotes it (`canary`). One with `steps` goes through them first.
 //!
 //! A slot whose new task does not run within the progress deadline counts as failed, whatever it waits
-//! for: an update that finds no node ends in its failure action as well.
+//! for: an update that finds no node ends in its failure action as well, unless the slot had none before (`unplaced`).
 //!
 //! A service with a disruption budget (`queries::budget`) has no slot begun that would take it below: the rollout waits for what
 //! failed by itself. If that takes longer than the progress deadline while nothing else is under way, the rollout ends in
@@ -52,6 +52,7 @@ mod slot;
 mod steps;
 #[cfg(test)]
 mod tests;
+pub(crate) mod unplaced;
 mod view;
 
 pub use begin::{begin_side_update, begin_update, new_service, with_previous_spec};
@@ -95,6 +96,10 @@ pub(crate) fn decide(
         }
         decision.turn_to(service.id);
         if let Some(rollout) = service.rollout.as_ref().filter(|rollout| rollout.state.in_progress()) {
+            if let Some(counted) = unplaced::counted(state, service, rollout) {
+                put(service, counted, &mut decision);
+                continue;
+            }
             let mut view = View::observe(state, scope, service, rollout, before, moment);
             carry_on(&mut view, state, moment.now, liveness, ids, &mut decision);
             // Otherwise all is looked at again, until that time has come.

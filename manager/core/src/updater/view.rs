@@ -2,9 +2,10 @@
 
 use super::{
     canary, error_rates,
-    known::Unfinished,
+    known::{Rank, Unfinished},
     preflight::{self, Obstacle},
     slot::{self, Observer},
+    unplaced,
 };
 use crate::{
     Decision,
@@ -51,6 +52,8 @@ pub(super) struct View<'a> {
     pub is_ahead: bool,
     /// A task that made a slot fail just now.
     pub culprit: Option<TaskId>,
+    /// The number of slots with the new spec that stay pending, as they were before.
+    pub excused: usize,
 }
 
 /// A slot that is next to be replaced.
@@ -82,7 +85,8 @@ impl<'a> View<'a> {
             RolloutState::RollingBack => &service.spec.rollback,
             _ => &service.spec.update,
         };
-        let some = scope.some_of(service.id).filter(|_| known.is_some());
+        // Which slots are excused depends on all of them.
+        let some = scope.some_of(service.id).filter(|_| known.is_some() && rollout.unplaced.is_none());
         let mut view = View {
             service,
             rollout,
@@ -94,6 +98,7 @@ impl<'a> View<'a> {
             known: known.filter(|_| some.is_some()).unwrap_or_default(),
             is_ahead: false,
             culprit: None,
+            excused: 0,
         };
         let looked_at: BTreeSet<SlotKey> = match some {
             Some(some) => some.iter().copied().chain(view.known.under_way.due(moment.now)).collect(),
@@ -119,11 +124,22 @@ impl<'a> View<'a> {
             #[cfg(test)]
             LOOKS.set(LOOKS.get() + 1);
             let before = self.rollout.slots.get(&slot.key);
+            let is_unplaced = unplaced::pending_task(state, &slot).is_some();
+            let may_excuse = self.canaries.is_none() && self.excused < unplaced::allowed(self.rollout);
+            if is_unplaced && may_excuse && !slot::is_outdated(&slot, service) {
+                self.excused += 1;
+                continue;
+            }
             match observer.observe(&slot, before) {
                 Some(progress) => self.take_in(&slot, before, progress),
                 None if !slot::is_outdated(&slot, service) => {}
                 None if can_begin(state, service, &slot) => {
-                    let place = (runs(&slot), slot.key);
+                    let rank = match runs(&slot) {
+                        _ if is_unplaced && self.canaries.is_some() => Rank::Unplaced,
+                        true if !is_unplaced => Rank::Running,
+                        _ => Rank::Idle,
+                    };
+                    let place = (rank, slot.key);
                     self.known.unbegun.outdated.insert(place);
                     if !is_available(state, &slot) {
                         self.known.unbegun.unserved.insert(place);
@@ -331,7 +347,14 @@ impl<'a> View<'a> {
         {
             return None;
         }
-        let order = order_in(state, service, key, self.config.order);
+        // A lost task that was kept would return with the old spec after the rollout.
+        let may_stay_pending =
+            self.rollout.unplaced.is_some() && unplaced::pending_task(state, &slot).is_some();
+        let order = if may_stay_pending {
+            RolloutOrder::StopFirst
+        } else {
+            order_in(state, service, key, self.config.order)
+        };
         let Some(spared) =
             budget.get_or_insert_with(|| Budget::of(state, service)).grant(state, &slot, order)
         else {

@@ -2,6 +2,7 @@
 
 mod canaries;
 mod health_grace;
+mod pending;
 mod rollbacks;
 mod routes;
 mod snapshots;
