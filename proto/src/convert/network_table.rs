@@ -74,6 +74,7 @@ fn endpoint((task, endpoint): (&TaskId, &NetworkEndpoint)) -> wire::NetworkEndpo
         draining: endpoint.state == EndpointState::Draining,
         hostname: endpoint.hostname.clone().unwrap_or_default(),
         task_version: endpoint.task_version.unwrap_or(0),
+        is_node_down: endpoint.is_node_down,
     }
 }
 
@@ -209,7 +210,18 @@ fn endpoints_of(wire: Vec<wire::NetworkEndpoint>) -> Result<BTreeMap<TaskId, Net
         };
         let hostname = Some(endpoint.hostname).filter(|name| !name.is_empty());
         let task_version = Some(endpoint.task_version).filter(|&version| version != 0);
-        Ok((task, NetworkEndpoint { slot, number: endpoint.number, node, state, hostname, task_version }))
+        Ok((
+            task,
+            NetworkEndpoint {
+                slot,
+                number: endpoint.number,
+                node,
+                state,
+                hostname,
+                task_version,
+                is_node_down: endpoint.is_node_down,
+            },
+        ))
     };
     wire.into_iter().map(endpoint).collect()
 }
@@ -285,6 +297,7 @@ pub(super) mod tests {
             state,
             hostname: (state == EndpointState::Serving).then(|| "web-1".to_owned()),
             task_version: (state == EndpointState::Serving).then_some(2),
+            is_node_down: false,
         };
         use EndpointState::{Draining, Idle, Serving};
         let endpoints = [Idle, Serving, Draining]

@@ -242,6 +242,9 @@ pub struct NetworkEndpoint {
     /// Its task version; only for routed services in the ingress network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task_version: Option<u64>,
+    /// Whether it serves as its service's last backend although its node is down. Each node's probes then decide.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_node_down: bool,
 }
 
 /// Whether connections are to lead to a task.

@@ -43,6 +43,7 @@ fn service(index: u32, serving: bool) -> NetworkService {
         state: if serving || task > 0 { EndpointState::Serving } else { EndpointState::Idle },
         hostname: None,
         task_version: None,
+        is_node_down: false,
     };
     let id = |task| Id::from_bits(u128::from(1 + index * TASKS + task));
     NetworkService {

@@ -100,6 +100,7 @@ fn service(number: u128, serving: bool) -> NetworkService {
         state,
         hostname: None,
         task_version: None,
+        is_node_down: false,
     };
     NetworkService {
         id: Id::from_bits(number),

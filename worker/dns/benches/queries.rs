@@ -64,6 +64,7 @@ fn names() -> Result<Names, Fault> {
         state: EndpointState::Serving,
         hostname: None,
         task_version: None,
+        is_node_down: false,
     };
     let web = NetworkService {
         id: Id::from_bits(1),

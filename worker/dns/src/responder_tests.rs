@@ -39,6 +39,7 @@ pub(super) fn names(tasks: u32) -> Arc<Names> {
         state: EndpointState::Serving,
         hostname: None,
         task_version: None,
+        is_node_down: false,
     };
     let port = NonZeroU16::new(80).unwrap();
     let web = NetworkService {

@@ -11,6 +11,7 @@ use crate::{
         times,
     },
 };
+use deployment::frontend::Output;
 use docker_core::node::hostname;
 use proto::wire::{ListNodesRequest, Node, Service, ServiceView, WatchServiceRequest, service_spec::Mode};
 use std::{

@@ -22,8 +22,10 @@ use std::{
     time::Duration,
 };
 
-/// How long a silent node is waited for. One that is not overloaded answers within milliseconds.
-pub const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a node that is up is waited for. One that starts hundreds of containers can take this long, and still sends requests
+/// to the task meanwhile. The limit keeps a node with a broken network from blocking every stop. It is below
+/// [`OLD_TASK_WAIT`](crate::orchestrator::handover::OLD_TASK_WAIT), so a stop-first replacement still starts second.
+pub const PATIENCE: Duration = Duration::from_secs(50);
 
 /// The tasks that are drained, and how far the nodes are that have to let go of them.
 #[derive(Debug, Default)]

@@ -67,7 +67,15 @@ mod tests {
             let (slot, node) = (SlotKey::Replica(number), Id::from_bits(1));
             (
                 Id::from_bits(number.into()),
-                NetworkEndpoint { slot, number, node, state, hostname: None, task_version },
+                NetworkEndpoint {
+                    slot,
+                    number,
+                    node,
+                    state,
+                    hostname: None,
+                    task_version,
+                    is_node_down: false,
+                },
             )
         };
         NetworkService {

@@ -20,10 +20,11 @@ pub enum PeerFault {
 pub type PeerFaults = BTreeMap<NodeId, PeerFault>;
 
 /// Returns a service without its backends on faulty peers, unless none would be left: the probes may be wrong, and a client that
-/// waits can still be served.
+/// waits can still be served. One whose node the managers count as down too is dropped in any case.
 pub fn route_around<'a>(service: &'a NetworkService, faults: &PeerFaults) -> Cow<'a, NetworkService> {
     let is_faulty = |endpoint: &NetworkEndpoint| faults.contains_key(&endpoint.node);
-    if !backends(service).any(is_faulty) || backends(service).filter(|it| it.serves()).all(is_faulty) {
+    let is_kept = |endpoint: &NetworkEndpoint| is_faulty(endpoint) && !endpoint.is_node_down;
+    if !backends(service).any(is_faulty) || backends(service).filter(|it| it.serves()).all(is_kept) {
         return Cow::Borrowed(service);
     }
     let mut changed = service.clone();
@@ -38,10 +39,14 @@ pub fn route_around<'a>(service: &'a NetworkService, faults: &PeerFaults) -> Cow
     Cow::Owned(changed)
 }
 
-/// Returns the nodes of a service's backends, if there are several. Only their faults can change the service.
+/// Returns the nodes of a service's backends, if there are several or they are down. Only their faults can change the service.
 pub(super) fn nodes_with_alternatives(service: &NetworkService) -> BTreeSet<NodeId> {
     let nodes: BTreeSet<_> = backends(service).map(|endpoint| endpoint.node).collect();
-    if nodes.len() > 1 { nodes } else { BTreeSet::new() }
+    if nodes.len() > 1 || backends(service).any(|endpoint| endpoint.is_node_down) {
+        nodes
+    } else {
+        BTreeSet::new()
+    }
 }
 
 /// Returns the endpoints that may have connections. A task that was connected manually has names of its own, so no other task
@@ -78,6 +83,16 @@ mod tests {
     #[test]
     fn the_last_backends_of_a_service_stay() {
         assert_eq!(states(&[(2, Unreachable), (3, Suspect)]), [Idle, Serving, Serving]);
+    }
+
+    #[test]
+    fn a_last_backend_on_a_node_that_is_down_stays_until_its_probes_fail() {
+        let mut db = service(1, 200, &[(33, 2, true)]);
+        assert!(nodes_with_alternatives(&db).is_empty());
+        db.endpoints.values_mut().for_each(|endpoint| endpoint.is_node_down = true);
+        assert_eq!(nodes_with_alternatives(&db), [node(2)].into());
+        let state = |faults: PeerFaults| route_around(&db, &faults).endpoints[&task(33)].state;
+        assert_eq!([state([].into()), state([(node(2), Unreachable)].into())], [Serving, Idle]);
     }
 
     #[test]

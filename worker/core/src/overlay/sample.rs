@@ -75,7 +75,15 @@ pub(super) fn service(index: u8, vip: u32, endpoints: &[(u32, u8, bool)]) -> Net
         let state = if serving { EndpointState::Serving } else { EndpointState::Idle };
         (
             task(number),
-            NetworkEndpoint { slot, number, node: node(at), state, hostname: None, task_version: None },
+            NetworkEndpoint {
+                slot,
+                number,
+                node: node(at),
+                state,
+                hostname: None,
+                task_version: None,
+                is_node_down: false,
+            },
         )
     };
     NetworkService {

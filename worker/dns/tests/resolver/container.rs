@@ -112,6 +112,7 @@ pub fn names(tasks: u32) -> Arc<Names> {
         state: EndpointState::Serving,
         hostname: None,
         task_version: None,
+        is_node_down: false,
     };
     let web = NetworkService {
         id: Id::from_bits(2),

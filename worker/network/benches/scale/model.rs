@@ -159,6 +159,7 @@ impl Model {
             state,
             hostname: None,
             task_version: None,
+            is_node_down: false,
         };
         (Id::from_bits(u128::from(self.next_task) << 64), endpoint)
     }

@@ -55,6 +55,7 @@ fn entry(
         state,
         hostname: None,
         task_version: None,
+        is_node_down: false,
     };
     NetworkService {
         id: Table::service_of(id),

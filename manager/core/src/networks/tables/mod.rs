@@ -4,6 +4,7 @@
 //! a node was told is compared with what it is to know at the cost of what is different.
 
 mod containers;
+mod last_resort;
 mod news;
 mod table;
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! What is known of one network.
 
-use super::{containers, news::Affected};
+use super::{containers, last_resort, news::Affected};
 use crate::{
     networks::{data_path, holds_in},
     queries::{backends::is_backend, budget::serves, followers},
@@ -33,13 +33,22 @@ pub struct Table {
     containers: BTreeSet<ServiceId>,
     /// The tasks that drain while others of their service serve, or connections are held, and where they are.
     pub(super) draining: BTreeMap<TaskId, NodeId>,
+    /// The tasks that serve only because no other does.
+    last_resorts: BTreeSet<TaskId>,
 }
 
 impl Table {
     /// That of a network of which nothing else is known.
     pub(super) fn new(info: NetworkInfo) -> Self {
         let (peers, services) = (Map::default(), Map::default());
-        Self { info, peers, services, containers: BTreeSet::new(), draining: BTreeMap::new() }
+        Self {
+            info,
+            peers,
+            services,
+            containers: BTreeSet::new(),
+            draining: BTreeMap::new(),
+            last_resorts: BTreeSet::new(),
+        }
     }
 
     /// The table after something has changed; the same one if that makes no difference to the nodes.
@@ -65,6 +74,7 @@ impl Table {
             table.services.insert_mut(entry.id, known.unwrap_or_else(|| Arc::new(entry)));
         }
         let is_same = table.info == before.info
+            && table.last_resorts == before.last_resorts
             && table.peers.since(&before.peers).next().is_none()
             && table.services.since(&before.services).next().is_none();
         if is_same { before.clone() } else { Arc::new(table) }
@@ -79,7 +89,8 @@ impl Table {
         let is_owner = state.service(id).is_some_and(|service| !state.followers_of(&service.spec).is_empty());
         let siblings = Vec::from_iter(endpoints.keys().copied().filter(|_| is_owner));
         let beside = state.service(id).map(|it| in_same_slots(state, it, tasks)).unwrap_or_default();
-        for &id in tasks.iter().chain(&siblings).chain(&beside) {
+        let kept = Vec::from_iter(self.last_resorts.extract_if(.., |task| endpoints.contains_key(task)));
+        for &id in tasks.iter().chain(&siblings).chain(&beside).chain(&kept) {
             endpoints.remove(&id);
             by_hand.remove(&id);
             let Some((task, found)) =
@@ -93,6 +104,7 @@ impl Table {
         if is_owner {
             prefer_ready_followers(state, &mut endpoints);
         }
+        self.last_resorts.extend(last_resort::keep(state, network, &mut endpoints));
         // One that leaves the network is in it as long as one of its tasks is. One that is being removed has given its name up,
         // and keeps only its filters.
         let is_in = |service: &&Arc<Service>| match service.removing {
@@ -291,7 +303,15 @@ fn endpoint(state: &State, network: &Network, task: &Task) -> Option<NetworkEndp
     };
     // Names are not resolved in the ingress network.
     let hostname = described.filter(|_| !network.spec.ingress).and_then(|node| hostname(task, node));
-    Some(NetworkEndpoint { slot: task.slot, number, node, state, hostname, task_version })
+    Some(NetworkEndpoint {
+        slot: task.slot,
+        number,
+        node,
+        state,
+        hostname,
+        task_version,
+        is_node_down: false,
+    })
 }
 
 /// Returns whether a task leaves new connections to one of another version in its slot: a standby does, and so does a new task

@@ -49,6 +49,7 @@ pub(super) fn service(id: u128, name: &str, vip: Option<u32>, numbers: &[u32]) -
                 state: EndpointState::Serving,
                 hostname: None,
                 task_version: None,
+                is_node_down: false,
             },
         )
     };

@@ -194,6 +194,7 @@ fn zone_of(table: &NetworkTable, members: &BTreeMap<TaskId, Member>) -> Zone {
             // Its real host name is among its aliases.
             hostname: Some(name.to_string()),
             task_version: None,
+            is_node_down: false,
         };
         let service = NetworkService {
             id: ServiceId::from_bits(container.bits()),

@@ -232,6 +232,7 @@ pub fn put_service(table: &mut NetworkTable, members: &[&Member], serving: &[&Me
                 state,
                 hostname: None,
                 task_version: None,
+                is_node_down: false,
             },
         )
     };
