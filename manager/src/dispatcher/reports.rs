@@ -24,7 +24,12 @@ fn change(state: &State, node: NodeId, told: TaskReport) -> Option<Change> {
             warn!(task = %id, "report ignored: only managers can mark a task as orphaned");
             None
         }
-        Ok(status) => state.is_news(id, &status).then_some(Change::ReportStatus { task: id, status }),
+        Ok(mut status) => {
+            if let Some(health) = &mut status.health {
+                health.has_failed &= state.has_gradual_releases();
+            }
+            state.is_news(id, &status).then_some(Change::ReportStatus { task: id, status })
+        }
         Err(error) => {
             warn!(task = %id, %error, "malformed report ignored");
             None

@@ -194,6 +194,7 @@ impl Session {
                 remove_networks: assignments.remove_networks.iter().map(ToString::to_string).collect(),
                 payloads: assignments.payloads.iter().map(wire::PayloadDelivery::from).collect(),
                 remove_payloads: assignments.remove_payloads.iter().map(|&key| key.into()).collect(),
+                stops_unhealthy: state.has_gradual_releases(),
             };
             said.push(Kind::Assignments(message));
         }

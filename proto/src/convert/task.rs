@@ -64,6 +64,7 @@ impl From<&TaskStatus> for wire::TaskStatus {
                 serial: health.serial,
                 ready: health.ready,
                 message: health.message.clone(),
+                has_failed: health.has_failed,
             }),
             running_at: status.running_at.map(|at| at.0),
             last_lines: status.last_lines.to_vec(),
@@ -173,7 +174,12 @@ impl TryFrom<wire::TaskStatus> for TaskStatus {
             connections_version: wire.connections_version,
             health: wire.health.map(|health| {
                 let message = shortened(health.message);
-                Box::new(HealthStatus { serial: health.serial, ready: health.ready, message })
+                Box::new(HealthStatus {
+                    serial: health.serial,
+                    ready: health.ready,
+                    message,
+                    has_failed: health.has_failed,
+                })
             }),
             running_at: wire.running_at.map(Timestamp),
             last_lines: wire.last_lines.into_iter().take(LAST_LINES_MAX).map(shortened).collect(),

@@ -232,12 +232,20 @@ pub struct HealthStatus {
     pub ready: bool,
     /// Why not, for people; empty if it may.
     pub message: String,
+    /// Whether the health check has failed too often, and the node waits for the managers to stop the task. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_failed: bool,
 }
 
 impl TaskStatus {
     /// Whether it may get connections while it runs.
     pub fn is_ready(&self) -> bool {
         self.health.as_ref().is_none_or(|health| health.ready)
+    }
+
+    /// Returns whether it still runs although its health check has failed.
+    pub fn is_unhealthy(&self) -> bool {
+        self.state == TaskState::Running && self.health.as_ref().is_some_and(|health| health.has_failed)
     }
 
     /// How many processes of its container the kernel has killed because memory was used up. Where it ended while no daemon

@@ -68,7 +68,12 @@ pub fn task_status() -> impl Strategy<Value = TaskStatus> {
     ];
     let ended = (option::of("\\PC{1,20}"), option::of(exit), option::of(select(reasons)));
     let health = ("\\PC{0,20}", any::<u64>(), any::<bool>());
-    let health = health.prop_map(|(message, serial, ready)| HealthStatus { serial, ready, message });
+    let health = health.prop_map(|(message, serial, ready)| HealthStatus {
+        serial,
+        ready,
+        message,
+        has_failed: false,
+    });
     let place = (option::of(any::<u32>()), any::<u64>(), option::of(health));
     let past = (option::of(timestamp()), collection::vec("\\PC{0,20}", 0..=LAST_LINES_MAX), any::<u32>());
     (select(TaskState::ALL.to_vec()), timestamp(), "\\PC{0,20}", ended, place, past).prop_map(

@@ -79,5 +79,6 @@ pub fn tasks(told: wire::Assignments, crowd: &Crowd) -> Result<Assignments> {
         sequence: told.sequence,
         put: put.collect::<Result<_>>()?,
         remove: remove.collect::<Result<_>>()?,
+        stops_unhealthy: false,
     })
 }

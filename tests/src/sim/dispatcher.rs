@@ -358,6 +358,7 @@ impl World {
             remove_networks: told.remove_networks.iter().map(ToString::to_string).collect(),
             payloads: told.payloads.iter().map(wire::PayloadDelivery::from).collect(),
             remove_payloads: told.remove_payloads.iter().map(|&key| key.into()).collect(),
+            stops_unhealthy: state.has_gradual_releases(),
         };
         if self.misfortune && self.rng.chance(2) {
             // What is told twice does no harm.

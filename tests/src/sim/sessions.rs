@@ -165,7 +165,13 @@ impl World {
 fn tasks(told: wire::Assignments) -> Assignments {
     let put = told.put.into_iter().map(|task| Task::try_from(task).expect("managers send good tasks"));
     let remove = told.remove.into_iter().map(|id| id.parse().expect("managers send good ids"));
-    Assignments { full: told.full, sequence: told.sequence, put: put.collect(), remove: remove.collect() }
+    Assignments {
+        full: told.full,
+        sequence: told.sequence,
+        put: put.collect(),
+        remove: remove.collect(),
+        stops_unhealthy: told.stops_unhealthy,
+    }
 }
 
 /// What they tell of networks.

@@ -127,7 +127,8 @@ mod tests {
             (false, "one", vec!["health_status: unhealthy"]),
             (false, "two", vec![]),
         ] {
-            task.status.health = Some(Box::new(HealthStatus { serial: 1, ready, message: message.into() }));
+            task.status.health =
+                Some(Box::new(HealthStatus { serial: 1, ready, message: message.into(), has_failed: false }));
             assert_eq!(events(put(&task)), expected);
         }
         task.status.oom_kills = 1;

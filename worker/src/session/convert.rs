@@ -39,6 +39,7 @@ pub(super) fn assignments(
         sequence: told.sequence,
         put: told.put.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         remove: told.remove.into_iter().map(task).collect::<Result<_, _>>()?,
+        stops_unhealthy: told.stops_unhealthy,
     };
     let payloads = payloads::SecretsUpdate {
         full: told.full,
@@ -90,10 +91,17 @@ mod tests {
             remove_networks: vec![NetworkId::from_bits(5).to_string()],
             payloads: vec![(&delivery).into()],
             remove_payloads: vec![(PayloadId::from_bits(6), 7).into()],
+            stops_unhealthy: true,
         };
         let networks =
             TablesUpdate { full: true, updates: Vec::new(), remove: vec![NetworkId::from_bits(5)] };
-        let tasks = Assignments { full: true, sequence: 4, put: vec![task], remove: vec![gone] };
+        let tasks = Assignments {
+            full: true,
+            sequence: 4,
+            put: vec![task],
+            remove: vec![gone],
+            stops_unhealthy: true,
+        };
         let payloads = payloads::SecretsUpdate {
             full: true,
             put: vec![delivery],

@@ -219,7 +219,8 @@ mod tests {
         }
         let heir = harness.live(web).into_iter().find(|task| task.node != Some(first)).unwrap();
         let is_ready = |harness: &mut TestHarness, serial, ready| {
-            let health = Some(Box::new(HealthStatus { serial, ready, message: String::new() }));
+            let health =
+                Some(Box::new(HealthStatus { serial, ready, message: String::new(), has_failed: false }));
             let status = TaskStatus { health, ..heir.status.clone() };
             harness.change(Change::ReportStatus { task: heir.id, status });
             harness.pass();

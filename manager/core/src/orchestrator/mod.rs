@@ -148,7 +148,7 @@ pub(crate) fn replace(
 ) -> (Vec<Change>, NewTask) {
     let kept = match order {
         RolloutOrder::StartFirst => {
-            let running = slot.live().filter(|task| runs(state, task));
+            let running = slot.live().filter(|task| runs(state, task) && !task.status.is_unhealthy());
             // Any other version was superseded before it had passed.
             let is_wanted = |task: &Task| {
                 task.task_version == service.task_version

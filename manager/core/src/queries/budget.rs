@@ -228,7 +228,12 @@ mod tests {
     fn a_task_that_is_not_ready_is_updated_though_no_other_may_be() {
         let (mut harness, web, _) = harness("3", |web| web);
         let third = harness.live(web)[2].clone();
-        let health = Some(Box::new(HealthStatus { serial: 1, ready: false, message: String::new() }));
+        let health = Some(Box::new(HealthStatus {
+            serial: 1,
+            ready: false,
+            message: String::new(),
+            has_failed: false,
+        }));
         let status = TaskStatus { health, ..third.status.clone() };
         harness.change(Change::ReportStatus { task: third.id, status });
         harness.update_image(web, "app:2");

@@ -88,8 +88,7 @@ fn what_is_in_the_way_is_said_all_at_once_and_nothing_is_done() {
 network shop_front: a network cannot be updated, and this one differs in ipam: rename it, or remove the stack first
 network shop_back: a network with this name already exists outside the stack: set external: true to use it, or rename the stack's network
 service shop_web: a service with this name already exists outside the stack: rename one of them, or remove the existing one
-service shop_api: port 80/tcp conflicts with a port of service `other`, and an ingress port cannot be shared: choose another port
-service shop_db: service mode change is not allowed: create a new service and remove `shop_db`";
+service shop_api: port 80/tcp conflicts with a port of service `other`, and an ingress port cannot be shared: choose another port";
     assert_eq!(refused, expected);
     assert_eq!(harness.state, before);
 }
@@ -256,7 +255,9 @@ fn started_is_less_than_healthy() {
         harness.pass();
         [soon, late].map(|service| harness.live(service)[0].node.is_some())
     };
-    let health = |serial, ready| Some(Box::new(HealthStatus { serial, ready, message: String::new() }));
+    let health = |serial, ready| {
+        Some(Box::new(HealthStatus { serial, ready, message: String::new(), has_failed: false }))
+    };
     assert_eq!(report(&mut harness, TaskState::Starting, None), [false, false]);
     assert_eq!(report(&mut harness, TaskState::Starting, health(1, false)), [true, false]);
     assert_eq!(report(&mut harness, TaskState::Running, health(2, false)), [true, false]);

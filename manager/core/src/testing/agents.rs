@@ -38,8 +38,9 @@ pub(super) fn report_of<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>, now: Tim
             (state == TaskState::Rejected && is_missing_digest(image)).then_some(TaskReason::PullFailed);
         // Not a real node's wording, so that no rule can depend on it.
         let error = reason.map(|_| format!("no registry has `{image}`").into());
-        let health = (state == TaskState::Starting)
-            .then(|| Box::new(HealthStatus { serial: 1, ready: false, message: String::new() }));
+        let health = (state == TaskState::Starting).then(|| {
+            Box::new(HealthStatus { serial: 1, ready: false, message: String::new(), has_failed: false })
+        });
         let status = TaskStatus {
             state,
             error,

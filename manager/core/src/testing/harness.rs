@@ -509,7 +509,12 @@ impl TestHarness {
     pub fn unready_one(&mut self, service: ServiceId) {
         let live = self.live(service);
         let running = live.iter().find(|task| task.status.state == TaskState::Running).expect("a task runs");
-        let health = Some(Box::new(HealthStatus { serial: 1, ready: false, message: String::new() }));
+        let health = Some(Box::new(HealthStatus {
+            serial: 1,
+            ready: false,
+            message: String::new(),
+            has_failed: false,
+        }));
         let status = TaskStatus { health, ..running.status.clone() };
         self.change(Change::ReportStatus { task: running.id, status });
     }

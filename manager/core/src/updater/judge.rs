@@ -73,6 +73,9 @@ fn cause(state: &State, view: &View<'_>) -> String {
     let Some(task) = view.culprit.and_then(|id| state.task(id)) else {
         return format!("{} failed slots", view.failures());
     };
+    if let Some(health) = task.status.health.as_ref().filter(|_| task.status.is_unhealthy()) {
+        return format!("failure or early termination of task {}: unhealthy: {}", task.id, health.message);
+    }
     if !task.status.state.is_terminal() {
         let (deadline, told) = (view.config.progress_deadline, &task.status.message);
         return format!(

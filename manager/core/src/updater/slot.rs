@@ -90,8 +90,8 @@ pub(super) fn newest_current<'a>(slot: &SlotTasks<'a>, service: &Service) -> Opt
 
 /// Returns a task of the service's current spec that has failed, and has not been replaced yet.
 pub(super) fn failed_current<'a>(slot: &SlotTasks<'a>, service: &Service) -> Option<&'a Task> {
-    slot.live()
-        .find(|task| task.task_version == service.task_version && task.status.state == TaskState::Failed)
+    let has_failed = |task: &Task| task.status.state == TaskState::Failed || task.status.is_unhealthy();
+    slot.live().find(|task| task.task_version == service.task_version && has_failed(task))
 }
 
 /// Sees how far slots have come.
@@ -136,6 +136,9 @@ impl Observer<'_> {
         };
         match task.status.state {
             TaskState::Failed | TaskState::Rejected => {
+                Some(SlotProgress::Done { at: self.moment.now, failed: true })
+            }
+            TaskState::Running if task.status.is_unhealthy() => {
                 Some(SlotProgress::Done { at: self.moment.now, failed: true })
             }
             TaskState::Complete => {

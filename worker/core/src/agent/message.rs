@@ -27,6 +27,8 @@ pub struct Assignments {
     pub put: Vec<Task>,
     /// Tasks that are not this node's any more.
     pub remove: Vec<TaskId>,
+    /// Whether the managers stop the running tasks whose health check fails.
+    pub stops_unhealthy: bool,
 }
 
 /// A command for a standalone container. The managers leave these containers alone.

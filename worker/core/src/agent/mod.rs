@@ -68,6 +68,8 @@ pub struct Agent {
     contact_deadline: Option<Duration>,
     /// Whether a task was restarted since the session's first assignments.
     has_restarted: bool,
+    /// As in the last assignments.
+    managers_stop_unhealthy: bool,
 }
 
 impl Agent {
@@ -123,6 +125,7 @@ impl Agent {
             }
             Event::Downtime(_) => {}
             Event::Assigned(assignments) => {
+                self.managers_stop_unhealthy = assignments.stops_unhealthy;
                 resync = !self.assigned(assignments, now, &mut held, &mut changes);
             }
             Event::Acked { sequence } => {
@@ -172,7 +175,8 @@ impl Agent {
     }
 
     fn deadline_of(&self, held: &TaskMachine) -> Option<Duration> {
-        held.deadline().or_else(|| Some(held.restart_due()?.max(self.isolated_at()?)))
+        let due = held.restart_due().or(held.awaits_health_verdict().then_some(Duration::ZERO));
+        held.deadline().or_else(|| Some(due?.max(self.isolated_at()?)))
     }
 
     /// Returns from when the managers count as unreachable; `None` while they owe no response.
@@ -361,6 +365,9 @@ impl Agent {
                 self.tasks.remove(&id);
                 persists.push(Action::Persist(LedgerChange::Remove(id)));
                 continue;
+            }
+            if is_isolated || !self.managers_stop_unhealthy {
+                held.stop_if_unhealthy();
             }
             let restart = held.proceed_with_restart(is_isolated, now);
             self.has_restarted |= matches!(restart, Some(Action::Start(_)));

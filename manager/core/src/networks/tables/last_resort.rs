@@ -4,7 +4,8 @@ use crate::state::{State, derived::tasks::is_lost};
 use proto::model::{EndpointState, Network, NetworkEndpoint, TaskId, TaskState};
 use std::collections::BTreeMap;
 
-/// Lets the tasks on a node that is down serve if no other task does, and returns them. Only the node's daemon may be down.
+/// Lets two kinds of running tasks serve if no other does, and returns them: those on a node that is down, where only the daemon may
+/// have crashed, and those that are spared although their health check has failed.
 pub(super) fn keep(
     state: &State,
     network: &Network,
@@ -22,7 +23,8 @@ pub(super) fn keep(
         };
         let is_node_down = is_lost(state, task);
         // Without routers, no probe could find that the node is really gone.
-        if is_node_down && task.status.is_ready() && network.spec.kind.has_routers() {
+        let is_probed = task.status.is_ready() && network.spec.kind.has_routers();
+        if is_node_down && is_probed || !is_node_down && task.status.is_unhealthy() {
             (endpoint.state, endpoint.is_node_down) = (EndpointState::Serving, is_node_down);
             kept.push(id);
         }

@@ -3,12 +3,14 @@
 //! A task that ended is replaced as its service's restart policy says, after a delay that grows with
 //! each failure in a row (`policy`). The history this rests on, and the decision that a slot gets no
 //! further task, are kept in the service, so that a new leader goes on where the last one was.
-//! A lost task that `failover` does not keep is replaced at once, which does not count as a restart.
+//! A lost task that `failover` does not keep is replaced at once, which does not count as a restart. One whose
+//! health check has failed counts as ended, unless it is spared (`unhealthy`).
 //!
 //! Where a task that serves would have to be stopped along with it, such as one that its ended successor was to replace, the
 //! service's disruption budget (`queries::budget`) is asked, and nothing is done until that allows it.
 
 mod policy;
+mod unhealthy;
 
 pub(crate) use policy::ran_for;
 pub(super) use policy::{Verdict, judge};
@@ -83,6 +85,7 @@ fn fate(state: &State, task: &Task) -> Fate {
         TaskState::Orphaned => Fate::Lost,
         ended if ended.is_terminal() => Fate::Ended,
         _ if is_lost(state, task) => Fate::Lost,
+        _ if task.status.is_unhealthy() => Fate::Ended,
         _ => Fate::Fine,
     }
 }
@@ -116,7 +119,13 @@ fn settle(
     ids: &mut dyn IdSource,
     decision: &mut Decision,
 ) {
-    let over = |task: &&Task| fate(state, task) != Fate::Fine && !failover::is_kept(state, slot, task);
+    let is_spared = |task: &Task| !is_lost(state, task) && unhealthy::is_spared(state, service, task);
+    if slot.live().any(is_spared) {
+        decision.wait(service.id, slot.key);
+    }
+    let over = |task: &&Task| {
+        fate(state, task) != Fate::Fine && !failover::is_kept(state, slot, task) && !is_spared(task)
+    };
     let stop = |task: &Task| Change::SetDesired { task: task.id, desired: DesiredState::Shutdown };
     // Of two tasks of which one replaces the other, the newer one decides.
     let newest_over = slot.live().filter(over).max_by_key(|task| age(task));

@@ -54,8 +54,12 @@ pub(in crate::orchestrator) fn judge(
     if max > 0 {
         attempts.push(now);
     }
-    let (delay, streak) =
-        restart_backoff::next(policy, history.streak, failed, ran_for(task).unwrap_or_default());
+    let ran = if task.status.is_unhealthy() {
+        task.status.running_at.map(|from| now.since(from))
+    } else {
+        ran_for(task)
+    };
+    let (delay, streak) = restart_backoff::next(policy, history.streak, failed, ran.unwrap_or_default());
     Verdict::Restart { at: now + delay, history: RestartHistory { streak, attempts, given_up: None } }
 }
 
@@ -113,7 +117,7 @@ mod tests {
             &ended(TaskState::Failed, restart_backoff::STABLE_RUN),
             NOW,
         ));
-        assert_eq!((late.0.as_secs(), late.1.streak), (5, 1));
+        assert_eq!((late.0.as_secs(), late.1.streak), (0, 1));
     }
 
     #[test]

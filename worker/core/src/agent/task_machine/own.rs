@@ -62,7 +62,9 @@ impl TaskMachine {
     pub(super) fn own_started(&mut self, pid: u32, now: Now) {
         self.runs(pid, "started", now);
         if self.probing.has_probes {
-            let starting = || Box::new(HealthStatus { serial: 0, ready: false, message: String::new() });
+            let starting = || {
+                Box::new(HealthStatus { serial: 0, ready: false, message: String::new(), has_failed: false })
+            };
             self.task.status.health.get_or_insert_with(starting);
         }
     }
@@ -80,7 +82,8 @@ impl TaskMachine {
             None => return,
         };
         let serial = status.health.as_ref().map_or(1, |health| health.serial + 1);
-        status.health = Some(Box::new(HealthStatus { serial, ready: found.ready, message }));
+        status.health =
+            Some(Box::new(HealthStatus { serial, ready: found.ready, message, has_failed: false }));
     }
 
     /// Has its container be in these networks from when it runs, whatever it is in by now.

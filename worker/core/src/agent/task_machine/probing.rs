@@ -15,6 +15,8 @@ pub(super) struct Probing {
     pub is_passing: bool,
     /// Why it has to be replaced, if it has to.
     pub unhealthy: Option<String>,
+    /// The same for a running task that the managers are asked to stop. They spare a service's last one, which may recover.
+    pub reported: Option<String>,
 }
 
 impl TaskMachine {
@@ -40,6 +42,18 @@ impl TaskMachine {
         self.may_run() && (self.probing.unhealthy.is_some() || self.hooks.failure.is_some())
     }
 
+    /// Returns whether its health check has failed, and nothing stops it yet.
+    pub(in crate::agent) fn awaits_health_verdict(&self) -> bool {
+        self.probing.reported.is_some() && self.task.desired <= DesiredState::Running && self.may_run()
+    }
+
+    /// Stops an unhealthy task without the managers.
+    pub(in crate::agent) fn stop_if_unhealthy(&mut self) {
+        if self.awaits_health_verdict() {
+            self.probing.unhealthy = self.probing.reported.take();
+        }
+    }
+
     /// Applies a result of the probes.
     pub(super) fn found(&mut self, found: Finding, now: Now) {
         if !self.may_run() {
@@ -48,12 +62,19 @@ impl TaskMachine {
         if self.is_own() {
             return self.own_probed(found);
         }
-        self.probing.unhealthy = self.probing.unhealthy.take().or(found.unhealthy);
-        let ready = found.ready && self.probing.unhealthy.is_none();
+        let is_replica =
+            !self.task.spec.mode.is_job() && !self.task.spec.task.edge && self.task.owner.is_none();
+        if is_replica && self.state() == TaskState::Running {
+            self.probing.reported = found.unhealthy;
+        } else {
+            self.probing.unhealthy = self.probing.unhealthy.take().or(found.unhealthy);
+        }
+        let has_failed = self.probing.reported.is_some();
+        let ready = found.ready && self.probing.unhealthy.is_none() && !has_failed;
+        let message = self.probing.reported.clone().unwrap_or_else(|| found.message.clone());
         self.probing.is_passing = ready;
         let serial = self.task.status.health.as_ref().map_or(1, |health| health.serial + 1);
-        self.task.status.health =
-            Some(Box::new(HealthStatus { serial, ready, message: found.message.clone() }));
+        self.task.status.health = Some(Box::new(HealthStatus { serial, ready, message, has_failed }));
         match self.work {
             // `proceed` starts the wait for the route's port.
             Work::Probing { .. } if ready && requires_route_port(&self.task.spec) => {}
@@ -67,10 +88,11 @@ impl TaskMachine {
         }
     }
 
-    /// Returns its error, if it was stopped because of a probe or a hook and not by request.
+    /// Returns its error, if it was stopped because of a probe or a hook, and not only by request.
     pub(super) fn failed_probe(&mut self) -> Option<String> {
         let is_wanted = self.task.desired <= DesiredState::Running;
         let unhealthy = self.probing.unhealthy.take().map(|why| format!("unhealthy: {why}"));
-        self.hooks.failure.take().or(unhealthy).filter(|_| is_wanted)
+        let reported = self.probing.reported.take().map(|why| format!("unhealthy: {why}"));
+        self.hooks.failure.take().or(unhealthy).filter(|_| is_wanted).or(reported)
     }
 }

@@ -129,7 +129,9 @@ impl TaskMachine {
             if self.has_stopped_with_owner() { "its owner stopped" } else { "exited with code 0" };
         let cause = last.error.as_deref().unwrap_or(clean_exit);
         let error = format!("restarted without a manager (attempt {attempt}): {cause}");
-        let unready = |serial| Box::new(HealthStatus { serial, ready: false, message: error.clone() });
+        let unready = |serial| {
+            Box::new(HealthStatus { serial, ready: false, message: error.clone(), has_failed: false })
+        };
         self.task.status = TaskStatus {
             state: TaskState::Starting,
             message: TaskState::Starting.as_str().into(),

@@ -13,7 +13,11 @@ impl TaskMachine {
             self.task.network_holder() != self.task.id && self.link.owner == Some(OwnerState::Up);
         let is_balanced =
             self.state() == TaskState::Running && (!self.task.addresses.is_empty() || shares_address);
-        is_balanced && self.is_assigned() && !self.drained && !self.is_unhealthy()
+        is_balanced
+            && self.is_assigned()
+            && !self.drained
+            && !self.is_unhealthy()
+            && self.probing.reported.is_none()
     }
 
     pub(super) fn drain(&mut self, now: Now) -> Action {

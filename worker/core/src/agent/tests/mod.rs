@@ -69,7 +69,7 @@ fn at(ms: u64) -> Now {
 }
 
 fn full(sequence: u64, put: Vec<Task>) -> Event {
-    Event::Assigned(Assignments { full: true, sequence, put, remove: Vec::new() })
+    Event::Assigned(Assignments { full: true, sequence, put, remove: Vec::new(), stops_unhealthy: false })
 }
 
 fn step(number: u8, outcome: Outcome) -> Event {
@@ -392,7 +392,13 @@ fn connected(version: u64, leaving: bool) -> Task {
 }
 
 fn put(sequence: u64, task: Task) -> Event {
-    Event::Assigned(Assignments { full: false, sequence, put: vec![task], remove: Vec::new() })
+    Event::Assigned(Assignments {
+        full: false,
+        sequence,
+        put: vec![task],
+        remove: Vec::new(),
+        stops_unhealthy: false,
+    })
 }
 
 #[test]

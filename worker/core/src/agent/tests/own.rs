@@ -23,7 +23,13 @@ fn agent_that_runs_its_own() -> Agent {
 fn managers_neither_hear_of_the_nodes_own_tasks_nor_end_them() {
     let mut agent = agent_that_runs_its_own();
     let everything = [
-        Event::Assigned(Assignments { full: false, sequence: 2, put: vec![], remove: vec![id(1)] }),
+        Event::Assigned(Assignments {
+            full: false,
+            sequence: 2,
+            put: vec![],
+            remove: vec![id(1)],
+            stops_unhealthy: false,
+        }),
         Event::SessionDown,
         Event::SessionUp,
         full(1, vec![task(2, DesiredState::Running)]),

@@ -138,3 +138,40 @@ fn another_runtime_need_not_show_its_port() {
     agent.handle(step(1, found(true, None)), at(1000));
     assert_eq!(status(&agent, 1).state, TaskState::Running);
 }
+
+/// Returns an agent whose running task 1 has failed its health check, under managers that stop such tasks.
+fn reported_as_unhealthy() -> Agent {
+    let mut agent = probing();
+    agent.handle(
+        Event::Assigned(Assignments { sequence: 2, stops_unhealthy: true, ..Assignments::default() }),
+        at(30),
+    );
+    agent.handle(step(1, found(true, None)), at(1000));
+    assert_eq!(done(agent.handle(step(1, found(false, Some("no answer"))), at(2000))), []);
+    assert!(status(&agent, 1).is_unhealthy());
+    agent
+}
+
+#[test]
+fn an_unhealthy_replica_runs_until_the_managers_stop_it_and_may_recover() {
+    let mut agent = reported_as_unhealthy();
+    agent.handle(step(1, found(true, None)), at(3000));
+    assert!(status(&agent, 1).is_ready() && !status(&agent, 1).is_unhealthy());
+
+    let mut agent = reported_as_unhealthy();
+    assert_eq!(
+        done(agent.handle(full(3, vec![task(1, DesiredState::Shutdown)]), at(2100))),
+        [Action::Stop(id(1))]
+    );
+    agent.handle(step(1, exited(0)), at(2200));
+    let ended = status(&agent, 1);
+    assert_eq!((ended.state, ended.error.as_deref()), (TaskState::Failed, Some("unhealthy: no answer")));
+}
+
+#[test]
+fn without_managers_the_node_stops_an_unhealthy_replica_itself() {
+    let mut agent = reported_as_unhealthy();
+    agent.handle(Event::SessionDown, at(3000));
+    let due = agent.deadline().unwrap().as_millis().try_into().unwrap();
+    assert_eq!(done(agent.handle(Event::Tick, at(due))), [Action::Stop(id(1))]);
+}

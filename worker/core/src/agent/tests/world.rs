@@ -262,7 +262,13 @@ impl World {
         self.sequence += 1;
         let put = self.wanted.iter().map(|(id, desired)| self.as_told(*id, *desired)).collect();
         let remove = if self.full_next { Vec::new() } else { self.dropped.iter().copied().collect() };
-        let message = Assignments { full: self.full_next, sequence: self.sequence, put, remove };
+        let message = Assignments {
+            full: self.full_next,
+            sequence: self.sequence,
+            put,
+            remove,
+            stops_unhealthy: false,
+        };
         self.full_next = false;
         if !lost {
             self.last = Some(message.clone());
