@@ -10,9 +10,14 @@ pub const STABLE_RUN: Duration = Duration::from_secs(10);
 pub const DELAY_MIN: Duration = Duration::from_millis(100);
 
 /// Returns the delay after a run of length `ran`, and the new number of consecutive failures. `streak` is the previous one.
+///
+/// Under the default delay, a task that ran and then crashed for the first time restarts at once.
 pub fn next(policy: &RestartPolicy, streak: u32, has_failed: bool, ran: Duration) -> (Duration, u32) {
     let streak = if has_failed && ran < policy.window.max(STABLE_RUN) { streak } else { 0 };
-    (delay_after(policy.delay, streak), streak.saturating_add(has_failed.into()))
+    let is_immediate =
+        has_failed && streak == 0 && !ran.is_zero() && policy.delay == RestartPolicy::default().delay;
+    let delay = if is_immediate { Duration::ZERO } else { delay_after(policy.delay, streak) };
+    (delay, streak.saturating_add(has_failed.into()))
 }
 
 /// Returns `delay`, doubled for each earlier consecutive failure, up to [`RESTART_DELAY_MAX`] unless it is longer already.
@@ -47,7 +52,18 @@ mod tests {
         let seconds = Duration::from_secs;
         let policy = RestartPolicy { window: seconds(60), ..RestartPolicy::default() };
         assert_eq!(next(&policy, 2, true, seconds(59)), (seconds(20), 3));
-        assert_eq!(next(&policy, 2, true, seconds(60)), (seconds(5), 1));
+        assert_eq!(next(&policy, 2, true, seconds(60)), (seconds(0), 1));
         assert_eq!(next(&policy, 2, false, seconds(1)), (seconds(5), 0));
+    }
+
+    #[test]
+    fn the_first_restart_after_a_crash_is_immediate_unless_a_delay_is_set() {
+        let (seconds, default) = (Duration::from_secs, RestartPolicy::default());
+        assert_eq!(
+            [0, 1].map(|streak| next(&default, streak, true, seconds(1)).0),
+            [seconds(0), seconds(10)]
+        );
+        assert_eq!(next(&default, 0, true, seconds(0)).0, seconds(5), "it never ran");
+        assert_eq!(next(&RestartPolicy { delay: seconds(3), ..default }, 0, true, seconds(1)).0, seconds(3));
     }
 }

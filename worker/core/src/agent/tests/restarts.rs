@@ -65,7 +65,7 @@ fn stored(agent: &Agent) -> Task {
 #[test]
 fn a_crashed_task_restarts_after_its_delay_and_is_kept_when_a_manager_returns() {
     let mut agent = after_exit(web(|_| {}), 3);
-    assert_eq!(next_restart(&mut agent), Some(25_000));
+    assert_eq!(next_restart(&mut agent), Some(20_100));
     let actions = reconnect(&mut agent, vec![kept(TaskState::Running)]);
     assert_eq!((reported(&actions), done(actions)), (vec![(id(1), TaskState::Running)], vec![]));
     let error = status(&agent, 1).error.unwrap();
@@ -75,11 +75,11 @@ fn a_crashed_task_restarts_after_its_delay_and_is_kept_when_a_manager_returns() 
 #[test]
 fn restarts_back_off_and_end_at_the_limit() {
     let mut agent = after_exit(web(|spec| spec.task.restart.max_attempts = 3), 1);
-    assert_eq!(next_prepare(&mut agent), Some(25_000));
+    assert_eq!(next_prepare(&mut agent), Some(20_100));
     agent.handle(step(1, Outcome::Failed { error: "no network".into() }), at(25_000));
     assert_eq!(next_restart(&mut agent), Some(35_000));
     agent.handle(step(1, exited(1)), at(50_000));
-    assert_eq!(next_restart(&mut agent), Some(55_000), "a stable run resets the backoff");
+    assert_eq!(next_restart(&mut agent), Some(50_100), "a stable run resets the backoff");
     agent.handle(step(1, exited(1)), at(56_000));
     assert_eq!(next_prepare(&mut agent), None);
     assert_eq!(next_prepare(&mut rebooted(stored(&agent))), None);
