@@ -170,6 +170,8 @@ pub struct Watch<'a> {
     session: &'a Session,
     client: Client,
     service: &'a Service,
+    /// The ID or name that is watched.
+    key: &'a str,
     stream: Option<Streaming<ServiceView>>,
     /// The service as far as it was told.
     view: ServiceView,
@@ -178,7 +180,12 @@ pub struct Watch<'a> {
 impl<'a> Watch<'a> {
     /// Watches a service from its present state on.
     pub fn new(session: &'a Session, client: Client, service: &'a Service) -> Self {
-        Self { session, client, service, stream: None, view: ServiceView::default() }
+        Self { session, client, service, key: &service.id, stream: None, view: ServiceView::default() }
+    }
+
+    /// Watches whichever service has the name by now. A release that changes the mode creates a new one.
+    pub fn by_name(self) -> Self {
+        Self { key: name(self.service), ..self }
     }
 
     /// The next view. A call that is dropped loses none.
@@ -212,7 +219,7 @@ impl<'a> Watch<'a> {
 
     async fn try_next(&mut self) -> Result<Option<ServiceView>, Status> {
         if self.stream.is_none() {
-            let request = WatchServiceRequest { service: self.service.id.clone(), only_news: true };
+            let request = WatchServiceRequest { service: self.key.to_owned(), only_news: true };
             self.stream = Some(self.client.control().watch_service(request).await?.into_inner());
         }
         match &mut self.stream {

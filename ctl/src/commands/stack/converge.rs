@@ -110,7 +110,9 @@ impl Wait<'_> {
                     }
                     _ => {
                         member.is_applied = true;
-                        views.push(watch(Watch::new(session, client.clone(), service), index));
+                        let new = Watch::new(session, client.clone(), service);
+                        let has_waited = member.part.step.take().is_some();
+                        views.push(watch(if has_waited { new.by_name() } else { new }, index));
                     }
                 }
             }

@@ -40,6 +40,7 @@ pub mod stack;
 mod stack_addresses;
 mod stack_anonymous_volumes;
 mod stack_kept;
+mod stack_mode;
 mod stack_payloads;
 mod stack_removal;
 mod stack_sent_paths;

@@ -28,6 +28,7 @@ use proto::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem::discriminant,
     sync::Arc,
 };
 
@@ -305,7 +306,11 @@ impl Work {
     }
 
     /// Like [`Self::take`], for errors that identify their field.
-    fn take_located(&mut self, part: Result<Transaction, impl Into<Problems>>, object: &ErrorObject) -> bool {
+    pub(super) fn take_located(
+        &mut self,
+        part: Result<Transaction, impl Into<Problems>>,
+        object: &ErrorObject,
+    ) -> bool {
         self.problems.take_within(object, part).is_some_and(|part| self.take(Ok::<_, Problems>(part), object))
     }
 
@@ -372,6 +377,10 @@ impl Work {
         if stack_of(&present.spec.labels) != Some(stack.as_str()) {
             self.problems.add(&subject, "a service with this name already exists outside the stack: rename one of them, or remove the \
              existing one");
+            return None;
+        }
+        if discriminant(&present.spec.mode) != discriminant(&spec.mode) {
+            self.replace_service(stack_spec, &present, spec, ids);
             return None;
         }
         let kept = stack_kept::kept(asked, former, &present.spec);

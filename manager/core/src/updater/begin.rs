@@ -162,6 +162,11 @@ fn go_on(rollout: Option<&Rollout>, leaves_paused: bool, now: Timestamp) -> Opti
     }
 }
 
+/// Returns the rollout of a new service that replaces another one.
+pub fn first_rollout(now: Timestamp) -> Rollout {
+    begun(RolloutState::Updating, None, now)
+}
+
 pub(super) fn begun(state: RolloutState, cause: Option<String>, now: Timestamp) -> Rollout {
     let message = match state {
         RolloutState::RollingBack => "rollback in progress",

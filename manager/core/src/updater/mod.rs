@@ -55,7 +55,7 @@ mod tests;
 pub(crate) mod unplaced;
 mod view;
 
-pub use begin::{begin_side_update, begin_update, new_service, with_previous_spec};
+pub use begin::{begin_side_update, begin_update, first_rollout, new_service, with_previous_spec};
 pub use canary::edge_canary;
 pub use control::{ControlError, cancel, pause, promote, resume};
 pub use error_rates::{ErrorRates, Responses};

@@ -5,7 +5,7 @@ use crate::{
     state::records::releases::{Options, Origin},
     testing::{BROKEN_IMAGE, ServiceBuilder, service, stack},
 };
-use proto::model::{PayloadKind, Roll, RolloutOrder, StackCondition::Started, TaskState};
+use proto::model::{PayloadKind, Roll, RolloutOrder, ServiceMode, StackCondition::Started, TaskState};
 use std::time::Duration;
 
 const ROLLS_BACK: Options = Options { rollback_on_failure: true, ..ORDERED };
@@ -126,4 +126,18 @@ fn a_release_that_passes_leaves_no_old_task() {
     shop.deploy(app("app:1"), ROLLS_BACK);
     shop.deploy(app("app:2"), ROLLS_BACK);
     assert_eq!(shop.running("web"), ["app:2"]);
+}
+
+#[test]
+fn a_service_changes_its_mode_and_returns_to_the_old_one_if_that_fails() {
+    let app = |web: ServiceBuilder| stack("shop").service(web.route("shop.test", 8000).ingress_port(8080));
+    let mode = |shop: &Shop| shop.0.service(shop.id("web")).spec.mode;
+    let mut shop = Shop::empty();
+    shop.deploy(app(web("app:1").replicas(2)), ROLLS_BACK);
+    shop.deploy(app(web("app:2").global()), ROLLS_BACK);
+    assert_eq!((mode(&shop), shop.running("web")), (ServiceMode::Global, vec!["app:2".to_owned()]));
+    assert!(shop.latest().has_succeeded());
+    shop.deploy(app(web(BROKEN_IMAGE).replicas(2)), ROLLS_BACK);
+    assert_eq!(shop.failure(3).rolled_back_by, Some(4));
+    assert_eq!((mode(&shop), shop.running("web")), (ServiceMode::Global, vec!["app:2".to_owned()]));
 }
