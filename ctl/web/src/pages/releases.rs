@@ -72,8 +72,12 @@ fn card(cx: &Context, stack: &str, release: &Release, before: Option<&Release>, 
 fn changes(cx: &Context, before: Option<&Release>, after: &Release) -> Vec<String> {
     let empty = Release::default();
     let Some(before) = before.or((after.number == 1).then_some(&empty)) else { return Vec::new() };
-    let (old, new) = (objects(before), objects(after));
-    let mut lines = Vec::new();
+    let (mut old, new) = (objects(before), objects(after));
+    old.retain(|key, _| !after.left_over.iter().any(|name| *key == format!("service {name}")));
+    let is_gone =
+        |name: &&String| !after.left_over.contains(name) && !new.contains_key(&format!("service {name}"));
+    let mut lines: Vec<_> =
+        before.left_over.iter().filter(is_gone).map(|name| format!("- service {name}")).collect();
     for name in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
         match (old.get(name), new.get(name)) {
             (old, new) if old == new => {}
@@ -126,5 +130,22 @@ mod tests {
             "Releases Release 3 Succeeded by ci now Release 2 Failed by ci now Release 1 Succeeded by ci now";
         assert_eq!(shown(Level::Viewer), list);
         assert_eq!(shown(Level::Operator), format!("{list} Roll back"));
+    }
+
+    #[test]
+    fn a_service_is_shown_as_removed_by_the_release_that_prunes_it() {
+        use proto::wire::{StackService, StackSpec};
+        let db = StackService {
+            spec: Some(ServiceSpec { name: "db".into(), ..Default::default() }),
+            ..Default::default()
+        };
+        let with_db = Release {
+            spec: Some(StackSpec { services: vec![db], ..Default::default() }),
+            ..Default::default()
+        };
+        let left_over = Release { left_over: vec!["db".into()], ..Default::default() };
+        let cx = context(Level::Operator, "");
+        assert_eq!(changes(&cx, Some(&with_db), &left_over), [""; 0]);
+        assert_eq!(changes(&cx, Some(&left_over), &Release::default()), ["- service db"]);
     }
 }

@@ -13,9 +13,11 @@
 //! | `drive` | the leader's next change to a running release |
 //! | `unseen_steps` | which steps run again on restored data |
 //! | `rollback` | what restores an earlier release |
+//! | `left_over` | which pruned services a rollback creates again |
 
 mod batch;
 mod drive;
+mod left_over;
 mod order;
 mod rollback;
 mod route_check;
@@ -26,6 +28,7 @@ mod unseen_steps;
 mod verdict;
 
 pub(crate) use drive::decide;
+pub use left_over::unrestorable;
 pub use order::{awaited_canary, awaits_promotion, is_step, waiting_for};
 pub use rollback::{RollbackError, rollback};
 pub use route_check::RouteRates;

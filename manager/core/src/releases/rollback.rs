@@ -1,6 +1,6 @@
 //! Restores an earlier release of a stack.
 
-use super::{Started, batch, start, verdict};
+use super::{Started, batch, left_over, start, verdict};
 use crate::{
     requests::{
         registry_login,
@@ -65,6 +65,7 @@ pub(super) fn restore(
     ids: &mut dyn IdSource,
     now: Timestamp,
 ) -> Result<Started, RollbackError> {
+    let target = &left_over::with_pruned(state, stack, target);
     let ids = NewIds::draw(&target.spec, ids);
     let spec = with_current_ids(state, target, &ids);
     let run_once = spec.services.iter().filter(|one| verdict::runs_once(&spec, &one.spec));

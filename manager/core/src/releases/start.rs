@@ -212,6 +212,7 @@ pub(super) fn record(state: &State, spec: Arc<StackSpec>, now: Timestamp) -> Rel
         restores: None,
         payloads: payloads.map(|payload| payload.map(|it| (it.id, it.newest()))).collect(),
         networks: networks.map(|it| (it.id, it.spec.name.clone())).collect(),
+        left_over: super::left_over::names(state, &spec),
         spec,
         logins: BTreeMap::new(),
         reruns: BTreeSet::new(),

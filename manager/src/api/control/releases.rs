@@ -12,7 +12,7 @@ use manager_core::{
     requests::safe_rollback,
     sources,
     state::{
-        State,
+        Change, State,
         records::releases::{Origin, Outcome, Release},
     },
 };
@@ -70,6 +70,20 @@ impl ControlService {
             if !force {
                 safe_rollback::check_volumes(&state, &started.transaction)
                     .map_err(|error| Status::failed_precondition(error.to_string()))?;
+            }
+            let restored = started.transaction.changes.iter().find_map(|change| match change {
+                Change::AddRelease { release, .. } => release.restores,
+                _ => None,
+            });
+            let lost = restored
+                .or(to)
+                .map(|number| releases::unrestorable(&state, stack, number))
+                .unwrap_or_default();
+            if let Some(service) = lost.first().filter(|_| !force) {
+                return Err(Status::failed_precondition(format!(
+                    "service {service} was pruned, and the last release with its spec is no longer kept: deploy files that have \
+                     it, or roll back without it with --force"
+                )));
             }
             let source = sources::rolled_back(&state, &stack.spec.name, &started, Clock::wall());
             let Started { whole, mut transaction, release, .. } = started;
@@ -178,6 +192,7 @@ pub(super) fn view(state: &State, release: &Release) -> wire::Release {
         restores: release.restores.unwrap_or(0),
         rollback_on_failure: release.options.rollback_on_failure,
         awaits_promotion: releases::awaits_promotion(state, release),
+        left_over: release.left_over.iter().map(Name::to_string).collect(),
         services: release.spec.services.iter().map(service).collect(),
         failure: failure.map(|failure| wire::ReleaseFailure {
             service: failure.service.to_string(),

@@ -141,3 +141,24 @@ fn a_service_changes_its_mode_and_returns_to_the_old_one_if_that_fails() {
     assert_eq!(shop.failure(3).rolled_back_by, Some(4));
     assert_eq!((mode(&shop), shop.running("web")), (ServiceMode::Global, vec!["app:2".to_owned()]));
 }
+
+#[test]
+fn a_rollback_creates_a_service_again_that_was_left_running_and_then_pruned() {
+    let only_web = || stack("shop").service(web("app:1"));
+    for is_pruned in [true, false] {
+        let mut shop = Shop::empty();
+        shop.deploy(
+            only_web().secret("key", "content").service(service("db").image("db:1")).using("key"),
+            ORDERED,
+        );
+        shop.deploy(stack("shop").service(web("app:2")), ORDERED);
+        if !is_pruned {
+            shop.0.remove(shop.id("db"));
+            shop.wait();
+        }
+        shop.deploy(only_web(), Options { prune: is_pruned, ..ORDERED });
+        assert!(!shop.has("db"));
+        shop.roll_back(Some(2)).unwrap();
+        assert_eq!(shop.has("db").then(|| shop.running("db")), is_pruned.then(|| vec!["db:1".to_owned()]));
+    }
+}

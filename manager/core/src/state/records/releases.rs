@@ -43,6 +43,9 @@ pub struct Release {
     /// The automatic snapshot that its updates wait for. Needs feature level 15.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<OperationId>,
+    /// The stack's services that `spec` lacks, and that kept running. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub left_over: BTreeSet<Name>,
 }
 
 /// Who started a release, and why.
