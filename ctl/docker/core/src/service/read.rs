@@ -79,6 +79,12 @@ fn kept(
     told: wire::ServiceSpec,
     present: wire::ServiceSpec,
 ) -> wire::ServiceSpec {
+    // Docker's JSON cannot mark a pause as explicit.
+    if let (Some(sent), Some(present)) = (&mut sent.update, &present.update)
+        && told.update.as_ref() != Some(sent)
+    {
+        sent.pause_is_explicit = present.pause_is_explicit && sent.failure_action == present.failure_action;
+    }
     keep!(sent, told, present; mode ports update rollback endpoint_mode job schedule min_available autoscale image_updates priority stays routes);
     let (mut task, told, present) =
         (sent.task.unwrap_or_default(), told.task.unwrap_or_default(), present.task.unwrap_or_default());

@@ -29,6 +29,7 @@ fn has_fallback(state: &State, stack: &Stack, task: &Task) -> bool {
         && service.rollout.as_ref().is_some_and(|rollout| rollout.state == RolloutState::Updating);
     let rolls_back = service.spec.update.failure_action == FailureAction::Rollback
         || service.spec.image_updates.is_some()
+        || service.rollout.as_ref().is_some_and(|it| it.rolls_back) && !service.spec.update.pause_is_explicit
         || state.latest_release(stack.id).is_some_and(|it| it.is_running() && it.options.rollback_on_failure);
     is_update && (rolls_back || service.replicas().is_some_and(|replicas| replicas > 1))
 }

@@ -115,7 +115,7 @@ fn a_service_of_a_stack_is_read_as_dockers_client_sends_it() {
     );
     assert_eq!(task.restart.unwrap().delay_ms, 5000);
     assert_eq!(task.container.unwrap().confinement, None);
-    assert_eq!(spec.update.unwrap().monitor_ms, 5000);
+    assert_eq!(spec.update.as_ref().unwrap().monitor_ms, 5000);
 
     let scaled = WireMode::Replicated(Replicated { replicas: 7 });
     let present = wire::ServiceSpec { mode: Some(scaled), ..spec };
@@ -197,4 +197,17 @@ fn bind_and_kernel_extensions_survive_a_docker_client_that_adds_a_mount() {
     let updated = shown(read(SERVICE.normalize(sent), Some(present), ApiVersion::NEWEST).unwrap()).unwrap();
     let container = &updated["TaskTemplate"]["ContainerSpec"];
     assert_eq!((&container["Mounts"][0], &container["KernelOptions"]), (&bind, &kernel));
+}
+
+#[test]
+fn an_explicit_pause_survives_a_change_of_other_update_settings() {
+    let update = wire::RolloutConfig { pause_is_explicit: true, ..(&RolloutConfig::default()).into() };
+    let present = wire::ServiceSpec { update: Some(update), ..Default::default() };
+    let is_explicit_after = |field: &str, value: Value| {
+        let mut sent = shown(present.clone()).unwrap();
+        sent["UpdateConfig"][field] = value;
+        read(sent, Some(present.clone()), ApiVersion::NEWEST).unwrap().update.unwrap().pause_is_explicit
+    };
+    assert!(is_explicit_after("Parallelism", json!(2)));
+    assert!(!is_explicit_after("FailureAction", json!("rollback")));
 }
