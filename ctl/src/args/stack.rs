@@ -100,6 +100,9 @@ pub struct BuildChoiceArgs {
     /// Build nothing: a service keeps the image that was built for it, or else uses its 'image:'
     #[arg(long)]
     pub no_build: bool,
+    /// Build nothing, and use the image digests and the commit of another stack's last release
+    #[arg(long, value_name = "STACK", conflicts_with_all = ["build", "no_build"])]
+    pub images_from: Option<String>,
 }
 
 /// Options for the files that services mount from the project directory.
@@ -160,10 +163,10 @@ pub struct DeployArgs {
     #[command(flatten)]
     pub builds: BuildChoiceArgs,
     /// Set a build argument for all builds; NAME alone takes the value from the environment
-    #[arg(long = "build-arg", value_name = "NAME[=VALUE]", conflicts_with = "no_build")]
+    #[arg(long = "build-arg", value_name = "NAME[=VALUE]", conflicts_with_all = ["no_build", "images_from"])]
     pub build_args: Vec<String>,
     /// Build without the cache
-    #[arg(long, conflicts_with = "no_build")]
+    #[arg(long, conflicts_with_all = ["no_build", "images_from"])]
     pub no_cache: bool,
     /// Style of the build progress
     #[arg(long, value_name = "MODE", value_enum, default_value = "auto")]

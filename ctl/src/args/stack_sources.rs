@@ -22,6 +22,9 @@ pub struct FollowArgs {
     /// Enable the services of a profile; '*' enables all profiles
     #[arg(long = "profile", value_name = "NAME")]
     pub profiles: Vec<String>,
+    /// Build nothing, and use the image digests of another stack's last release
+    #[arg(long, value_name = "STACK")]
+    pub images_from: Option<String>,
     /// Store the variables of a local file, as 'stack env set' does
     #[arg(long = "env-file", value_name = "FILE")]
     pub env_files: Vec<PathBuf>,

@@ -249,6 +249,7 @@ pub fn of_source(error: SourceError) -> Status {
         SourceError::Url(_)
         | SourceError::Variables(_)
         | SourceError::Invalid(_)
+        | SourceError::NoImageStack(_)
         | SourceError::UnfitUser(..)
         | SourceError::TextTooLarge
         | SourceError::NoServices(_) => Code::InvalidArgument,

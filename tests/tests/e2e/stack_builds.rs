@@ -173,3 +173,38 @@ fn services_share_builds_and_existing_images_are_not_built() -> Result<()> {
     cluster.shoal(&["stack", "rm", "shop"])?;
     cluster.finish()
 }
+
+#[test]
+fn production_gets_the_images_of_staging_and_builds_nothing() -> Result<()> {
+    let cluster = TestCluster::start(1, 1)?;
+    cluster.load_on(&["m1"], &tests::images::example("base")?)?;
+    let project = cluster.dir().join("project");
+    fs::create_dir(&project)?;
+    let dockerfile =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/example/Dockerfile"))?;
+    let base = dockerfile.lines().find(|line| line.starts_with("FROM ")).context("no base image")?;
+    fs::write(project.join("Dockerfile"), format!("{base}\nENV TESTED=yes\n"))?;
+    let web = "services:\n  web: {build: ., command: [sleep, '600'], stop_signal: SIGKILL}\n";
+    fs::write(project.join("compose.yaml"), web)?;
+    cluster.shoal(&[
+        "stack",
+        "deploy",
+        "-c",
+        &project.join("compose.yaml").display().to_string(),
+        "staging",
+    ])?;
+
+    fs::write(project.join("Dockerfile"), "this cannot be built\n")?;
+    let stderr = stack(&cluster, &project, &["deploy", "--images-from", "staging"])?;
+    ensure!(stderr.contains("the images are those of release 1 of stack staging"), "{stderr}");
+    ensure!(image(&cluster, "shop_web")? == image(&cluster, "staging_web")?);
+    stack(&cluster, &project, &["diff", "--exit-code", "--images-from", "staging"])?;
+
+    fs::write(project.join("compose.yaml"), format!("{web}  untested: {{build: .}}\n"))?;
+    let (output, stderr) = run(&cluster, &project, &["deploy", "--images-from", "staging"])?;
+    ensure!(
+        !output.status.success() && stderr.contains("service untested is built from source, but is missing"),
+        "{stderr}"
+    );
+    cluster.finish()
+}

@@ -73,7 +73,8 @@ impl Checkout {
         };
         let files = repository.files.iter().map(|file| format!("--compose-file={file}"));
         let profiles = repository.profiles.iter().map(|profile| format!("--profile={profile}"));
-        let args = ["stack".to_owned()].into_iter().chain(args).chain(files).chain(profiles);
+        let images = repository.images_from.iter().map(|stack| format!("--images-from={stack}"));
+        let args = ["stack".to_owned()].into_iter().chain(args).chain(files).chain(profiles).chain(images);
         let command = JailCommand {
             args: args.chain(["--prune".to_owned(), stack.to_string()]).collect(),
             directory: repository.url.directory.clone(),

@@ -108,11 +108,15 @@ impl Follower {
         let poll = self.shared.polls.since(&self.node, &repository, since).await;
         self.schedule.started(poll.started_at);
         match poll.head {
-            Ok(head) if runs::is_due(&source, &head.commit) => return true,
+            Ok(head) if self.is_due(&source, &head.commit) => return true,
             Ok(head) => self.record_idle(&source, &head.known_hosts).await,
             Err(reason) => self.record_failure(&source, reason, Duration::ZERO).await,
         }
         false
+    }
+
+    fn is_due(&self, source: &Source, commit: &str) -> bool {
+        runs::is_due(source, commit) && !runs::awaits_images(&self.store.latest(), source, commit)
     }
 
     /// Checks out the head, and runs it. A user's change during the checkout makes the start stale, so it is fetched again.
@@ -129,7 +133,14 @@ impl Follower {
             Err(reason) => return self.record_failure(&source, reason, started_at.elapsed()).await,
         };
         let head = &checkout.head;
-        if !runs::is_due(&source, &head.commit) {
+        if runs::is_pending(&source) && !self.is_due(&source, &head.commit) {
+            let (stack, commit) = (repository.images_from.as_ref().map_or("", Name::as_str), &head.commit);
+            let reason = format!(
+                "waiting for stack {stack} to deploy commit {commit}: see 'shoal stack source {stack}'"
+            );
+            return self.record_failure(&source, reason, started_at.elapsed()).await;
+        }
+        if !self.is_due(&source, &head.commit) {
             return self.record_idle(&source, &head.known_hosts).await;
         }
         self.schedule.succeeded();

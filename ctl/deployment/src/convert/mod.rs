@@ -41,6 +41,7 @@ pub mod takeover;
 
 pub use compose_defaults::apply_compose_defaults;
 pub use payloads::contents;
+pub use service::IMAGE as IMAGE_LABEL;
 pub use spec::{NAMESPACE, external_volumes, implicit_volumes, locate_rejection, scoped, stack_spec};
 
 #[cfg(test)]

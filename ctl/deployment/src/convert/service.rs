@@ -30,7 +30,7 @@ use proto::{
 };
 
 /// The label that has the image as the file names it.
-pub(super) const IMAGE: &str = "com.docker.stack.image";
+pub const IMAGE: &str = "com.docker.stack.image";
 
 /// Returns the spec of a service, and reports its errors.
 pub fn service_spec(

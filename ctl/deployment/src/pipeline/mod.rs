@@ -6,6 +6,7 @@ mod anonymous_volumes;
 mod builds;
 mod image_ports;
 mod images;
+mod images_from;
 mod left_over;
 
 mod networks;
@@ -35,6 +36,8 @@ pub struct Options {
     pub resolve_image: ResolveImage,
     /// Which services are built.
     pub build_mode: BuildMode,
+    /// The stack whose last release provides the images. Nothing is built then.
+    pub images_from: Option<String>,
     /// Whether builds ignore their cache.
     pub no_cache: bool,
     /// The arguments of every build.
@@ -57,6 +60,7 @@ impl Options {
         Self {
             resolve_image,
             build_mode: BuildMode::Auto,
+            images_from: None,
             no_cache: false,
             build_args: Vec::new(),
             project_files_limit: 0,
@@ -78,7 +82,7 @@ pub struct Deployment<'a> {
     output: &'a dyn Output,
     /// The project files that the cluster lacks.
     archives: Vec<(String, Archive)>,
-    /// The services whose images come from builds.
+    /// The services whose images come from builds, or from another stack.
     built: BTreeSet<String>,
     pinned: Pinned,
 }
@@ -99,7 +103,10 @@ impl<'a> Deployment<'a> {
         deployment.plan_project_files().await?;
         deployment.add_registry_logins(frontend)?;
         deployment.prepare_networks().await?;
-        deployment.build_images(frontend).await?;
+        match &options.images_from {
+            Some(stack) => deployment.take_images(stack).await?,
+            None => deployment.build_images(frontend).await?,
+        }
         deployment.pin_images().await?;
         deployment.apply_compose_defaults();
         deployment.keep_anonymous_volumes().await?;
@@ -174,6 +181,17 @@ impl<'a> Deployment<'a> {
         }
         plan.apply(self.client, self.request.spec.get_or_insert_default()).await?;
         self.built = plan.services();
+        Ok(())
+    }
+
+    async fn take_images(&mut self, stack: &str) -> Result<(), DeployError> {
+        let spec = self.request.spec.get_or_insert_default();
+        let taken =
+            images_from::take(self.output, self.client, self.project, stack, spec, self.options).await?;
+        self.built = taken.services;
+        if let Some(release) = &mut self.request.release {
+            release.commit = taken.commit;
+        }
         Ok(())
     }
 

@@ -59,6 +59,7 @@ pub async fn follow(session: &Session, args: FollowArgs) -> Result<(), CliError>
         ("--password-stdin", args.password_stdin && password.is_empty()),
         ("--ssh-key-stdin", args.ssh_key_stdin && ssh_key.is_empty()),
         ("--user", args.user.as_deref() == Some("")),
+        ("--images-from", args.images_from.as_deref() == Some("")),
     ] {
         if is_empty {
             problems.add(flag, "the value is empty: supply one, or omit the option");
@@ -70,6 +71,7 @@ pub async fn follow(session: &Session, args: FollowArgs) -> Result<(), CliError>
         url: args.url,
         files: args.files,
         profiles: args.profiles,
+        images_from: args.images_from.unwrap_or_default(),
         user: args.user.unwrap_or_default(),
         password,
         ssh_key,

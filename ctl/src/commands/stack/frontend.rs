@@ -64,6 +64,7 @@ pub fn options(
             _ => BuildMode::Auto,
         },
         project_files_limit: files.limit,
+        images_from: builds.images_from.clone(),
         overwrite_project_files: files.overwrite_project_files,
         ..Options::new(resolve_image)
     })

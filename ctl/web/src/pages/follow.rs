@@ -49,6 +49,7 @@ fn view(cx: &Context, git: &GitSource) -> Html {
                 div.fields {
                     label.field { "Compose files" input name="files" value=(git.files.join(", ")) placeholder="compose.yaml, production.yaml"; }
                     label.field { "Profiles" input name="profiles" value=(git.profiles.join(", ")) placeholder="jobs, debug"; }
+                    label.field { "Images from stack" input name="images_from" value=(git.images_from) placeholder="Default: build them"; }
                     @if cx.caller.is_admin() {
                         label.field { "Deploy as user" input name="user" value=(git.user) placeholder="Default: an operator of this stack"; }
                     }
@@ -71,6 +72,7 @@ pub async fn submit(api: &Api, form: &Params) -> Result<Response, Status> {
         url: text("url"),
         files: list("files"),
         profiles: list("profiles"),
+        images_from: text("images_from"),
         user: text("user"),
         password: form.get("password").to_owned(),
         variables: deploy::variables(form)?,

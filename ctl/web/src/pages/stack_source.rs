@@ -64,6 +64,7 @@ fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Html {
         ("Variables", ui::text(source.variables.join(", "))),
         ("Files", ui::text(git.files.join(", "))),
         ("Profiles", ui::text(git.profiles.join(", "))),
+        ("Images from", ui::text(git.images_from.clone())),
         ("User", ui::text(&git.user)),
     ];
     let needs_key = !git.deploy_key.is_empty() && git.host_keys.is_empty();

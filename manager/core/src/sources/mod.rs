@@ -51,6 +51,8 @@ pub enum SourceError {
     UntrustedVariables(Name, String),
     #[error("user {0:?} is not an operator of stack {1}: see `shoal user ls`")]
     UnfitUser(String, Name),
+    #[error("cannot take images from {0:?}: name another one of your stacks, from `shoal stack ls`")]
+    NoImageStack(String),
     #[error(transparent)]
     Url(#[from] GitUrlError),
     #[error(transparent)]

@@ -37,6 +37,22 @@ pub fn is_due(source: &Source, commit: &str) -> bool {
     is_pending(source) || last.is_none_or(|run| !run.commit.starts_with(commit))
 }
 
+/// Returns whether a run waits for the stack that provides the images. If that follows the same branch, it must have deployed
+/// the commit, or the files would meet older images.
+pub fn awaits_images(state: &State, source: &Source, commit: &str) -> bool {
+    let Some(own) = &source.repository else { return false };
+    let Some(stack) = &own.images_from else { return false };
+    let release = state.stack_named(stack).and_then(|stack| state.latest_release(stack.id));
+    let other = state.source(stack);
+    let lacks_commit = other.and_then(|it| it.repository.as_ref()).is_some_and(|other| {
+        let has_it =
+            |run: &Run| run.commit.starts_with(commit) && matches!(run.state, RunState::Succeeded(_));
+        (&other.url.remote, &other.url.reference) == (&own.url.remote, &own.url.reference)
+            && !other.runs.last().is_some_and(has_it)
+    });
+    lacks_commit || other.is_some_and(is_pending) || release.is_some_and(|it| it.is_running())
+}
+
 /// Records a successful fetch, and pins the host keys that it has seen.
 pub fn fetched(source: &Source, known_hosts: &str) -> Source {
     let mut source = source.clone();

@@ -50,6 +50,7 @@ pub fn follow(
     check_lists(request)?;
     change_variables(state, user, stack, &mut source, &Variables::from_iter(&request.variables), &[])?;
     let run_user = chosen_user(state, user, stack, &request.user)?;
+    let images_from = image_stack(state, user, stack, &request.images_from)?;
     if run_user.is_some() && !source.untrusted_variables.is_empty() {
         let names = Vec::from_iter(source.untrusted_variables).join(" ");
         return Err(SourceError::UntrustedVariables(stack.clone(), names));
@@ -75,13 +76,15 @@ pub fn follow(
         webhook,
         files: request.files.clone(),
         profiles: request.profiles.clone(),
+        images_from: images_from.clone(),
         user: run_user,
         may_prune: request.force,
         request: None,
         fetch_failure: None,
         runs,
     });
-    source.operator.get_or_insert_with(|| operator(generated.operator, stack, now));
+    let operator = source.operator.get_or_insert_with(|| operator(generated.operator, stack, now));
+    operator.stacks = images_from.into_iter().chain([stack.clone()]).collect();
     (source.text, source.is_suspended) = (None, false);
     request_run(&mut source, Trigger::Follow, false);
     confirm_run(state, source, request.is_confirmed)
@@ -170,10 +173,39 @@ fn open_followed(state: &State, user: Option<&User>, stack: &Name) -> Result<Sou
 /// Variables and the URL decide what a run deploys, so changing them grants the permissions of its user.
 fn open_for_edit(state: &State, user: Option<&User>, stack: &Name) -> Result<Source, SourceError> {
     let source = open(state, user, stack)?;
+    // Its runs may use that stack too.
+    if let Some(other) = source
+        .repository
+        .as_ref()
+        .and_then(|it| it.images_from.as_ref())
+        .filter(|it| !super::is_visible(user, it))
+    {
+        return Err(SourceError::OutOfScope(other.clone()));
+    }
     match source.repository.as_ref().and_then(|repository| repository.user.clone()) {
         Some(name) if !is_admin(user) => Err(SourceError::ChangeNeedsAdmin(stack.clone(), name)),
         _ => Ok(source),
     }
+}
+
+/// Validates the stack that provides the images, if one is named.
+fn image_stack(
+    state: &State,
+    user: Option<&User>,
+    stack: &Name,
+    name: &str,
+) -> Result<Option<Name>, SourceError> {
+    if name.is_empty() {
+        return Ok(None);
+    }
+    if !state.has_gradual_releases() {
+        return Err(SourceError::Invalid(
+            "--images-from needs a final upgrade: run `shoal swarm upgrade --finalize`",
+        ));
+    }
+    let exists = |it: &Name| state.stack_named(it).is_some() || state.source(it).is_some();
+    let other = name.parse().ok().filter(|it| it != stack && super::is_visible(user, it) && exists(it));
+    other.map(Some).ok_or_else(|| SourceError::NoImageStack(name.to_owned()))
 }
 
 fn is_admin(user: Option<&User>) -> bool {

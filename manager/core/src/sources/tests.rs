@@ -473,3 +473,27 @@ fn an_answer_confirms_only_what_its_run_asked() {
     assert!(matches!(answer(&cluster.0.state, None, &shop(), 1), Err(SourceError::StaleQuestion(..))));
     assert_eq!(started(&mut cluster, "c1"), (Trigger::Follow, false));
 }
+
+#[test]
+fn a_stack_that_takes_its_images_from_another_waits_until_that_has_deployed_the_commit() {
+    let mut cluster = Cluster::running();
+    let limited = cluster.user("ann", UserRole::Operator, &["shop"]);
+    let from_staging = || FollowStackRequest { images_from: "staging".into(), ..request(SSH) };
+    let unknown = Err(SourceError::NoImageStack("staging".into()));
+    assert_eq!(cluster.follow(None, from_staging()), unknown);
+    let (staging, running) = ("staging".parse().unwrap(), Source { revision: 0, ..cluster.source() });
+    cluster.0.change(store(&cluster.0.state, &staging, running));
+    assert_eq!(cluster.follow(Some(&limited), from_staging()), unknown);
+    cluster.follow(None, from_staging()).unwrap();
+    assert_eq!(cluster.source().operator.unwrap().stacks, [shop(), staging.clone()].into());
+    assert_eq!(cluster.set(Some(&limited), "A", "1"), Err(SourceError::OutOfScope(staging)));
+
+    cluster.start("c0", 2);
+    cluster.fail(2, "");
+    let awaits = |cluster: &Cluster, commit| runs::awaits_images(&cluster.0.state, &cluster.source(), commit);
+    assert!(awaits(&cluster, "c1"), "staging is still running it");
+    let done =
+        runs::finish(&cluster.0.state, TokenDigest([1; 32]), 0, RunOutput::default(), cluster.0.now).unwrap();
+    cluster.0.change(store(&cluster.0.state, &"staging".parse().unwrap(), done));
+    assert_eq!([awaits(&cluster, "c1"), awaits(&cluster, "c2")], [false, true]);
+}

@@ -86,6 +86,7 @@ fn of_repository(
         url: repository.url.to_string(),
         files: repository.files.clone(),
         profiles: repository.profiles.clone(),
+        images_from: repository.images_from.as_ref().map(Name::to_string).unwrap_or_default(),
         user: repository.user.as_ref().map(Name::to_string).unwrap_or_default(),
         deploy_key: repository.deploy_key.clone(),
         host_keys: repository.credentials.host_keys(),

@@ -122,6 +122,7 @@ pub(super) fn source() -> Source {
         webhook: "hook".into(),
         files: vec!["prod.yaml".into()],
         profiles: vec!["jobs".into()],
+        images_from: None,
         user: Some(name("eve")),
         may_prune: true,
         request: Some(run(runs[0]).request),

@@ -4,8 +4,11 @@ use crate::{
     state::{Change, State, records::sources::Source},
     testing::TestHarness,
 };
-use proto::model::{Name, Service, Stack, variables::VariableUse};
-use std::{collections::BTreeSet, sync::Arc};
+use proto::model::{
+    HealthStatus, Name, Service, Stack, TaskState, TaskStatus, Timestamp, rollout::CanaryStep,
+    variables::VariableUse,
+};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 fn name(text: &str) -> Name {
     text.parse().unwrap()
@@ -24,6 +27,7 @@ fn source() -> Source {
     let mut repository = super::level_14_sample::source().repository;
     if let Some(it) = &mut repository {
         (it.webhook, it.user) = ("other".into(), None);
+        it.images_from = Some(name("staging"));
         it.runs.truncate(2);
         it.runs[0].request.confirms_previous = true;
         (it.runs[0].request.is_confirmed, it.runs[1].needs_confirmation) = (true, true);
@@ -37,8 +41,7 @@ fn source() -> Source {
     }
 }
 
-const STEP: proto::model::rollout::CanaryStep =
-    proto::model::rollout::CanaryStep { weight: 25, since: proto::model::Timestamp(15) };
+const STEP: CanaryStep = CanaryStep { weight: 25, since: Timestamp(15) };
 
 pub(super) fn add(harness: &mut TestHarness) {
     harness.edit_cluster(|cluster| cluster.spec.data_path.is_encryption_declined = true);
@@ -47,13 +50,25 @@ pub(super) fn add(harness: &mut TestHarness) {
     Arc::make_mut(&mut web.spec).update.pause_is_explicit = true;
     web.rollout.as_mut().unwrap().rolls_back = true;
     let update = &mut Arc::make_mut(&mut web.spec).update;
-    (update.canary_steps, update.canary_interval) = (vec![5, 25], Some(std::time::Duration::from_secs(30)));
+    (update.canary_steps, update.canary_interval) = (vec![5, 25], Some(Duration::from_secs(30)));
     web.rollout.as_mut().unwrap().step = Some(STEP);
     web.rollout.as_mut().unwrap().unplaced = 2.try_into().ok();
     harness.change(Change::PutService(Box::new(web)));
     let mut shop = Stack::clone(harness.state.stack_named(&name("shop")).unwrap());
     Arc::make_mut(&mut shop.spec).variables = variables();
     harness.change(Change::PutStack(Box::new(shop)));
+    let latest = harness.state.stacks().find_map(|it| Some((it.id, harness.state.latest_release(it.id)?)));
+    let (stack, mut release) = latest.map(|(stack, release)| (stack, release.clone())).unwrap();
+    (release.number, release.left_over) = (release.number + 1, [name("old")].into());
+    harness.change(Change::AddRelease { stack, release: Box::new(release) });
+    let task = harness
+        .state
+        .tasks()
+        .find(|it| it.status.state == TaskState::Running && it.status.health.is_none())
+        .unwrap();
+    let health = HealthStatus { serial: 15, ready: false, message: "timeout".into(), has_failed: true };
+    let (task, status) = (task.id, TaskStatus { health: Some(health.into()), ..task.status.clone() });
+    harness.change(Change::ReportStatus { task, status });
     harness.change(Change::SetSource { stack: name("removed"), revision: 0, source: Some(source().into()) });
 }
 
@@ -65,6 +80,13 @@ pub(super) fn assert_present(state: &State) {
     assert_eq!((&web.spec.update.canary_steps, web.spec.update.step_length().as_secs()), (&vec![5, 25], 30));
     assert_eq!(web.rollout.as_ref().unwrap().step, Some(STEP));
     assert_eq!(web.rollout.as_ref().unwrap().unplaced, 2.try_into().ok());
+    assert!(
+        state
+            .stacks()
+            .filter_map(|it| state.latest_release(it.id))
+            .any(|it| it.left_over.contains(&name("old")))
+    );
+    assert!(state.tasks().any(|task| task.status.is_unhealthy()));
     assert_eq!(state.stack_named(&name("shop")).unwrap().spec.variables, variables());
     assert_eq!(Source { revision: 0, ..state.source(&name("removed")).unwrap().clone() }, source());
 }

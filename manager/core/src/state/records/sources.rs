@@ -52,6 +52,9 @@ pub struct Repository {
     pub files: Vec<String>,
     /// The active profiles.
     pub profiles: Vec<String>,
+    /// The stack whose last release provides the images. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub images_from: Option<Name>,
     /// The cluster's user whose permissions runs have, in place of [`Source::operator`].
     pub user: Option<Name>,
     /// Whether a run may remove services. It is set by `--force`, and by the first accepted deployment.
