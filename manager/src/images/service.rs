@@ -156,8 +156,14 @@ impl distribution_server::Distribution for DistributionService {
         })?;
         let excluded =
             request.excluded_nodes.iter().map(|id| parse(id)).collect::<Result<BTreeSet<NodeId>, _>>()?;
-        let blob = state.catalog().blobs.get(&digest).filter(|_| scope == Scope::Catalog);
-        let replicas = blob.map(|blob| blob.replicas.clone()).unwrap_or_default();
+        let replicas = match &scope {
+            Scope::Catalog => {
+                state.catalog().blobs.get(&digest).map(|blob| blob.replicas.clone()).unwrap_or_default()
+            }
+            Scope::External { repository, login } => {
+                access::nodes_with_image(&state, node, repository, login.as_ref())
+            }
+        };
         let is_usable = |source: NodeId| {
             !excluded.contains(&source)
                 && replication::is_up(&state, source)
@@ -204,6 +210,7 @@ impl distribution_server::Distribution for DistributionService {
     ) -> Result<Response<wire::AuthorizePeerResponse>, Status> {
         let (source, request) = (caller_node(&request)?, request.into_inner());
         let peer: NodeId = parse(&request.node_id)?;
+        let mut repository = None;
         if request.digest.is_empty() && request.any_manager {
             if !access::is_manager(&self.state(), peer) {
                 return Err(Status::permission_denied(format!("node {peer} is not a manager")));
@@ -214,13 +221,15 @@ impl distribution_server::Distribution for DistributionService {
             }
         } else {
             let digest = parse(&request.digest)?;
-            if !self.0.hints().tracker.is_assigned(peer, source, &digest) {
+            let tracker = &self.0.hints().tracker;
+            repository = tracker.unconfirmed_repository(peer, source, &digest).map(str::to_owned);
+            if !tracker.is_assigned(peer, source, &digest) {
                 return Err(Status::permission_denied(format!(
                     "node {peer} was not assigned this source for {digest}"
                 )));
             }
         }
-        Ok(Response::new(wire::AuthorizePeerResponse {}))
+        Ok(Response::new(wire::AuthorizePeerResponse { repository: repository.unwrap_or_default() }))
     }
 
     async fn read_catalog_version(

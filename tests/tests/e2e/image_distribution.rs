@@ -421,3 +421,26 @@ fn an_image_survives_a_corrupt_replica_and_the_loss_of_the_node_that_published_i
     await_three_copies(&cluster, survivor, "orphan:1", &names)?;
     cluster.finish()
 }
+
+#[test]
+fn a_task_whose_image_other_nodes_have_starts_without_the_registry() -> Result<()> {
+    let cluster = TestCluster::start_with(1, 2, &["--insecure-registry", "10.0.0.0/8"])?;
+    let registry = Registry::start(&cluster)?;
+    registry.push(&cluster, &archive(&cluster, "app:1", "pinned")?, "app:1")?;
+    let image = format!("{}:5000/app:1", cluster.node("m1").addr());
+    shoal(&cluster, "m1", &format!("service create -q --name app --constraint node.hostname==w1 {image}"))?;
+    drop(registry);
+    // A new leader has no record of the downloads.
+    cluster.on(cluster.node("m1").kill())?;
+    cluster.on(cluster.node("m1").start())?;
+    cluster.wait_until("w1 is back", SOON, || {
+        Ok(shoal(&cluster, "m1", "node ls")?.matches("Ready").count() == 3)
+    })?;
+    shoal(
+        &cluster,
+        "m1",
+        "service update -d --constraint-rm node.hostname==w1 --constraint-add node.hostname==w2 app",
+    )?;
+    await_versions(&cluster, "m1", "app", &only_on("w2", "pinned"))?;
+    cluster.finish()
+}

@@ -68,6 +68,11 @@ pub trait Cluster: Send + Sync {
     /// Prepares the download of a blob.
     fn sources(&self, origin: &BlobOrigin, digest: Digest, size: u64) -> Box<dyn Sources>;
 
+    /// Returns a verified manifest or index of an external image from a node that has it.
+    fn manifest<'a>(&'a self, _origin: &'a BlobOrigin, _digest: Digest) -> BoxFuture<'a, Option<Vec<u8>>> {
+        Box::pin(std::future::ready(None))
+    }
+
     /// Returns a verified archive of a stack's project files. It never enters the image store, where any task could use it.
     fn project_files<'a>(
         &'a self,

@@ -220,6 +220,10 @@ impl Cluster for Distribution {
             .boxed()
     }
 
+    fn manifest<'a>(&'a self, origin: &'a BlobOrigin, digest: Digest) -> BoxFuture<'a, Option<Vec<u8>>> {
+        PeerSources::new(self.clone(), Some(origin), digest.into(), 0).read_manifest(digest).boxed()
+    }
+
     fn sources(&self, origin: &BlobOrigin, digest: Digest, size: u64) -> Box<dyn Sources> {
         Box::new(PeerSources::new(self.clone(), Some(origin), digest.into(), size))
     }

@@ -67,15 +67,24 @@ impl Distribution {
 
     /// Asks the leader whether the caller may read a blob or, without one, whether it is the leader.
     async fn authorize(&self, peer: NodeId, digest: Option<&ContentDigest>) -> Result<(), Status> {
+        let blob = digest.and_then(|digest| digest.as_str().parse().ok());
         let digest = digest.map(ToString::to_string).unwrap_or_default();
         let mut leader = self.leader()?;
-        ask(leader.authorize_peer(wire::AuthorizePeerRequest {
-            node_id: peer.to_string(),
-            digest,
-            any_manager: false,
-        }))
-        .await
-        .map(drop)
+        let request = wire::AuthorizePeerRequest { node_id: peer.to_string(), digest, any_manager: false };
+        let repository = ask(leader.authorize_peer(request)).await?.repository;
+        if repository.is_empty() {
+            return Ok(());
+        }
+        match blob {
+            Some(blob)
+                if self.images().await?.is_in_repository(repository.clone(), blob).await.unwrap_or(false) =>
+            {
+                Ok(())
+            }
+            _ => Err(Status::permission_denied(format!(
+                "this node has no image of {repository} with that blob"
+            ))),
+        }
     }
 
     /// Checks that the caller is the leader. Any failure but a denial is `UNAVAILABLE`, which the leader retries.
@@ -129,6 +138,7 @@ impl blobs_server::Blobs for Distribution {
             .await
             .map_err(|status| Status::permission_denied(status.message()))?;
         let file = Arc::new(self.open_blob(&digest).await?);
+        let size = if size == 0 { file.metadata()?.len() } else { size };
         let chunks = stream::try_unfold(request.offset, move |offset| {
             let file = file.clone();
             async move {

@@ -18,7 +18,7 @@ use std::{
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status, Streaming};
 use tracing::{info, warn};
-use worker_images::{BlobOrigin, ClusterError, PeerStream, Sources};
+use worker_images::{BlobOrigin, ClusterError, Digest, PeerStream, Sources};
 
 /// A source that sends nothing for this long is given up.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -30,6 +30,8 @@ const SOURCES_MAX: usize = 32;
 const RETRY_BUDGET: Duration = Duration::from_secs(60);
 /// The delay between those retries.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The size that registries accept for a manifest.
+const MANIFEST_BYTES_MAX: usize = 4 << 20;
 /// How long a failed connection to a worker is remembered.
 const UNREACHABLE_FOR: Duration = Duration::from_secs(600);
 
@@ -97,6 +99,22 @@ impl PeerSources {
     pub(super) fn in_repository(mut self, repository: String) -> Self {
         self.request.repository = repository;
         self
+    }
+
+    /// Reads a manifest or index of an external image. Returns `None` if no node sends it.
+    pub(super) async fn read_manifest(mut self, digest: Digest) -> Option<Vec<u8>> {
+        while let Ok(Some(mut chunks)) = self.next_source(0).await {
+            let mut bytes = Vec::new();
+            while bytes.len() <= MANIFEST_BYTES_MAX
+                && let Some(Ok(chunk)) = chunks.next().await
+            {
+                bytes.extend_from_slice(&chunk);
+            }
+            if Digest::of(&bytes) == digest {
+                return Some(bytes);
+            }
+        }
+        None
     }
 
     async fn next_source(&mut self, offset: u64) -> Result<Option<PeerStream>, ClusterError> {

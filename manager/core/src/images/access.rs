@@ -14,9 +14,12 @@ use crate::{
 };
 use proto::{
     image_reference::{CLUSTER_REGISTRY, to_component},
-    model::{Name, NodeId, RegistryLogin, Task, User, UserRole},
+    model::{Name, NodeId, RegistryLogin, ServiceSpec, Task, TaskState, User, UserRole},
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
+
+/// The number of a service's tasks that are searched for a node with their image.
+const TASKS_SEARCHED_MAX: usize = 256;
 
 /// The reason why a user may not use a repository.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -85,6 +88,29 @@ pub fn external_scope(
 ) -> Option<Scope> {
     let has_task = tasks_using(state, node, repository).any(|task| login_for(state, task) == login.as_ref());
     has_task.then(|| Scope::External { repository: repository.to_owned(), login })
+}
+
+/// Returns some nodes that have run a pinned image which `node` needs, with the same credentials. Unlike the tracker's hints, they
+/// are known after an election.
+pub fn nodes_with_image(
+    state: &State,
+    node: NodeId,
+    repository: &str,
+    login: Option<&RegistryLogin>,
+) -> BTreeSet<NodeId> {
+    let needed = tasks_using(state, node, repository)
+        .filter(|task| task.status.state < TaskState::Running && login_for(state, task) == login);
+    let images: BTreeSet<&str> =
+        needed.map(|task| task.spec.task.container.image.as_str()).filter(|it| it.contains('@')).collect();
+    let has_image = |spec: &ServiceSpec| images.contains(spec.task.container.image.as_str());
+    let services = state
+        .services()
+        .filter(|it| has_image(&it.spec) || it.previous.as_ref().is_some_and(|it| has_image(&it.spec)));
+    let tasks = services.flat_map(|service| state.tasks_of(service.id).take(TASKS_SEARCHED_MAX));
+    let has_run = |task: &&Arc<Task>| {
+        task.status.running_at.is_some() && has_image(&task.spec) && login_for(state, task) == login
+    };
+    tasks.filter(has_run).filter_map(|task| task.node).collect()
 }
 
 fn tasks_using<'a>(

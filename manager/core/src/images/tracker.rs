@@ -41,7 +41,7 @@ pub struct Request<'a> {
     pub digest: ContentDigest,
     /// Its scope.
     pub scope: Scope,
-    /// The nodes that have it in their replica store.
+    /// The nodes that have it in their replica store, or that have run the external image.
     pub replicas: &'a BTreeSet<NodeId>,
     /// Whether the node can serve the blob during and after the download.
     pub relays: bool,
@@ -65,6 +65,8 @@ struct Download {
     /// The source's own download, unless it has the whole blob.
     upstream: Option<u64>,
     relays: bool,
+    /// Whether the source is downloading the blob in this scope, or has done so.
+    is_source_known: bool,
 }
 
 /// The nodes that have or want one blob.
@@ -114,11 +116,12 @@ impl Tracker {
         let swarm = self.swarms.entry(key.clone()).or_default();
         swarm.downloads.insert(id);
         swarm.last_id = id;
+        let is_source_known = upstream.is_some() || source.is_some_and(|it| swarm.holders.contains(&it));
         if let Some(source) = source {
             *self.load.entry(source).or_default() += 1;
         }
         self.by_node.insert((node, id));
-        self.downloads.insert(id, Download { node, key, source, upstream, relays });
+        self.downloads.insert(id, Download { node, key, source, upstream, relays, is_source_known });
         self.evict();
         Some(Assignment { id, source })
     }
@@ -160,6 +163,22 @@ impl Tracker {
             .any(|download| download.source == Some(source) && download.key.0 == *digest)
     }
 
+    /// Returns the repository to which an assigned source must confirm that a blob belongs. Otherwise a node with a task of one
+    /// repository could read any blob of the nodes that run it.
+    pub fn unconfirmed_repository(
+        &self,
+        receiver: NodeId,
+        source: NodeId,
+        digest: &ContentDigest,
+    ) -> Option<&str> {
+        let mut assigned =
+            self.downloads_of(receiver).filter(|it| it.source == Some(source) && it.key.0 == *digest);
+        assigned.find_map(|download| match &download.key.1 {
+            Scope::External { repository, .. } if !download.is_source_known => Some(repository.as_str()),
+            _ => None,
+        })
+    }
+
     fn downloads_of(&self, node: NodeId) -> impl Iterator<Item = &Download> {
         self.by_node.range((node, 0)..=(node, u64::MAX)).filter_map(|(_, id)| self.downloads.get(id))
     }
@@ -174,7 +193,7 @@ impl Tracker {
     ) -> Option<(NodeId, Option<u64>)> {
         let swarm = self.swarms.get(key);
         let load = |node: NodeId| self.load.get(&node).copied().unwrap_or(0);
-        let holders = replicas.iter().chain(swarm.into_iter().flat_map(|swarm| &swarm.holders)).copied();
+        let holders = swarm.into_iter().flat_map(|swarm| &swarm.holders).chain(replicas).copied();
         let complete = holders.map(|node| (0, node, None));
         let partial = swarm.into_iter().flat_map(|swarm| &swarm.downloads).filter_map(|id| {
             let download = self.downloads.get(id).filter(|download| download.relays)?;
@@ -278,5 +297,22 @@ mod tests {
         tracker.complete(id(2), first.id);
         tracker.end(first.id);
         assert_eq!(start(&mut tracker, 3, external("a")).source, None);
+    }
+
+    #[test]
+    fn a_source_that_only_has_run_the_image_must_confirm_the_repository() {
+        let mut tracker = Tracker::new(1);
+        let request = Request {
+            node: id(2),
+            digest: digest("layer"),
+            scope: external("a"),
+            replicas: &[id(1)].into(),
+            relays: true,
+        };
+        let first = tracker.start(request, |_| true).unwrap();
+        assert_eq!(tracker.unconfirmed_repository(id(2), id(1), &digest("layer")), Some("r.example/app"));
+        tracker.complete(id(2), first.id);
+        assert_eq!(start(&mut tracker, 3, external("a")).source, Some(id(2)));
+        assert_eq!(tracker.unconfirmed_repository(id(3), id(2), &digest("layer")), None);
     }
 }

@@ -149,23 +149,45 @@ impl Pull {
     async fn manifest(&self) -> Result<(Vec<u8>, Digest, Manifest), PullError> {
         let mut bytes = match self.catalog_entry {
             Some(entry) => self.catalog_manifest(entry.digest, entry.size).await?,
-            None => self.registry.manifest(None).await?,
+            None => self.external_manifest(None).await?,
         };
         let asked_digest = Digest::of(&bytes);
         for _ in 0..=MAX_NESTING {
             match document::parse_as(self.kind, &bytes).map_err(|source| self.unusable(source))? {
                 Document::Manifest(manifest) => return Ok((bytes, asked_digest, *manifest)),
                 Document::Index(variants) => {
+                    self.keep_index(&bytes).await?;
                     let image = self.reference.to_string();
                     let chosen = layout::pick(&self.platform, &image, variants)?;
                     bytes = match self.catalog_entry {
                         Some(_) => self.catalog_manifest(chosen.digest, chosen.size).await?,
-                        None => self.registry.manifest(Some(chosen.digest)).await?,
+                        None => self.external_manifest(Some(chosen.digest)).await?,
                     };
                 }
             }
         }
         Err(self.unusable(DocumentError::Nested))
+    }
+
+    /// Reads the manifest with a digest, or else that of the name. Other nodes come first if the name is pinned, so that a
+    /// failover needs no registry.
+    async fn external_manifest(&self, digest: Option<Digest>) -> Result<Vec<u8>, PullError> {
+        if let (Some((cluster, origin)), Some(pinned)) = (&self.peers, self.reference.digest())
+            && let Some(bytes) = cluster.manifest(origin, digest.unwrap_or(pinned)).await
+        {
+            return Ok(bytes);
+        }
+        self.registry.manifest(digest).await
+    }
+
+    /// Stores an index for other nodes, which verify a pinned name by it. It stays as long as a name has its digest.
+    async fn keep_index(&self, bytes: &[u8]) -> Result<(), PullError> {
+        if self.peers.is_none() {
+            return Ok(());
+        }
+        self.need(Needs { blobs: [Digest::of(bytes)].into(), ..Needs::default() }).await?;
+        let (core, scratch, bytes) = (self.core.clone(), self.scratch.share(), bytes.to_vec());
+        blocking(move || core.blobs.put(&scratch, &bytes).map(drop).map_err(PullError::from)).await
     }
 
     /// Reads a manifest of the cluster's catalog, which nodes exchange like any other blob.

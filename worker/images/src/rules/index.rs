@@ -143,12 +143,24 @@ impl Index {
     /// Returns everything that some image consists of.
     pub(crate) fn needs(&self) -> Needs {
         let mut needs = Needs::default();
+        needs.blobs.extend(self.names.keys().filter_map(Reference::digest));
         for (manifest, record) in &self.manifests {
             needs.blobs.extend([*manifest, record.id.0]);
             needs.blobs.extend(record.layers.iter().map(|layer| layer.blob));
             needs.layers.extend(record.layers.iter().map(|layer| layer.diff_id));
         }
         needs
+    }
+
+    /// Returns whether a blob is part of an image that has a name in a repository.
+    pub(crate) fn is_in_repository(&self, repository: &str, blob: Digest) -> bool {
+        self.names.iter().filter(|(name, _)| name.name() == repository).any(|(name, manifest)| {
+            let has_it =
+                |record: &Record| record.id.0 == blob || record.layers.iter().any(|layer| layer.blob == blob);
+            name.digest() == Some(blob)
+                || *manifest == blob
+                || self.manifests.get(manifest).is_some_and(has_it)
+        })
     }
 
     /// Returns the IDs of the fixup layers that images may have.

@@ -38,6 +38,11 @@ impl ImageStore {
         complete().or_else(|_| File::open(partial::path(&self.core.root, digest))).or_else(|_| complete())
     }
 
+    /// Returns whether a blob is part of an image of a repository, such as `docker.io/library/nginx`.
+    pub async fn is_in_repository(&self, repository: String, blob: Digest) -> Result<bool, StoreError> {
+        self.run(move |core| Ok(core.catalog.read()?.is_in_repository(&repository, blob))).await
+    }
+
     /// Returns the manifest of a tag that was loaded or set on this node, and not pushed since.
     pub async fn local_manifest(&self, tag: &Reference) -> Result<Option<Digest>, StoreError> {
         let tag = tag.clone();
