@@ -60,7 +60,7 @@ fn slots(state: &State, service: &Service) -> BTreeSet<SlotKey> {
     state.tasks_of(service.id).filter(|task| task.is_runnable()).map(|task| task.slot).collect()
 }
 
-fn served(state: &State, service: &Service) -> BTreeSet<SlotKey> {
+pub(super) fn served(state: &State, service: &Service) -> BTreeSet<SlotKey> {
     state.tasks_of(service.id).filter(|task| serves(state, task)).map(|task| task.slot).collect()
 }
 
@@ -73,7 +73,7 @@ fn serves(state: &State, task: &Task) -> bool {
 }
 
 /// The tasks of a service that served until the managers had them stopped.
-fn stopped<'a>(step: &Step<'a>, service: &Service) -> Vec<&'a Arc<Task>> {
+pub(super) fn stopped<'a>(step: &Step<'a>, service: &Service) -> Vec<&'a Arc<Task>> {
     let stopped = step.transaction.changes.iter().filter_map(|change| match change {
         // What is to be removed was scaled down.
         Change::SetDesired { task, desired: DesiredState::Shutdown } => step.before.task(*task),

@@ -6,8 +6,8 @@
 use super::{
     Broken, Kept, agents_know_what_managers_know, drained_nodes_empty_out, followers_stay_with_their_owners,
     idle_services_follow_their_clients, images_are_replicated, no_leases_are_left, nodes_know_their_networks,
-    nothing_else_runs, rollouts_end, services_run_as_wanted, stacks_come_and_go, tags_are_followed,
-    tasks_that_wait_have_to,
+    nothing_else_runs, releases_end, rollouts_end, services_run_as_wanted, stacks_come_and_go,
+    tags_are_followed, tasks_that_wait_have_to,
 };
 use crate::sim::{World, wishes::Behaviour};
 use manager_core::state::State;
@@ -24,6 +24,7 @@ pub fn check(world: &World) -> Kept {
         ));
     }
     services_are_gone(state)?;
+    releases_end::check(state)?;
     services_run_as_wanted::check(state)?;
     followers_stay_with_their_owners::check(state)?;
     stacks_come_and_go::check(state)?;

@@ -40,6 +40,8 @@ mod only_less_important_tasks_make_room;
 mod placements_satisfy_constraints;
 mod plan_rests;
 mod referenced_images_stay;
+mod releases_end;
+mod releases_keep_serving;
 mod reservations_fit;
 mod rollouts_end;
 mod running_tasks_are_kept;
@@ -177,6 +179,7 @@ impl Promises {
         self.begun.check(step)?;
         self.swings.check(step)?;
         budgets_are_kept::check(step, now)?;
+        releases_keep_serving::check(step)?;
         only_less_important_tasks_make_room::check(step)?;
         update_respects_parallelism::check(step)?;
         canaries_stay_few::check(step)

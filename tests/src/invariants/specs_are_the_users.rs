@@ -65,7 +65,10 @@ impl Written {
         for id in step.services() {
             let Some(service) = step.after.service(id) else { continue };
             let unchanged = |before: &Arc<Service>| Arc::ptr_eq(&before.spec, &service.spec);
-            if !step.before.service(id).is_some_and(unchanged) && !self.is_written(service) {
+            if !step.before.service(id).is_some_and(unchanged)
+                && !service.spec.task.edge
+                && !self.is_written(service)
+            {
                 let what =
                     format!("nobody wrote this spec of service {}: {:?}", service.spec.name, service.spec);
                 return Err(Broken::new(PROMISE, what));

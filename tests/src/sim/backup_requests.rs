@@ -24,7 +24,7 @@ impl World {
     }
 
     /// Starts an ordered release.
-    pub fn release(&mut self, spec: StackSpec) {
+    pub fn release(&mut self, spec: StackSpec, rollback_on_failure: bool) {
         let Some(member) = self.ready_leader() else { return };
         let ids = NewIds::draw(&spec, &mut self.rng);
         self.promises.written.asked(&Request::DeployStack(
@@ -32,7 +32,7 @@ impl World {
             Box::new(ids.clone()),
             false,
         ));
-        let options = Options { is_ordered: true, ..Options::default() };
+        let options = Options { is_ordered: true, rollback_on_failure, ..Options::default() };
         let deployment = Deployment {
             snapshot: None,
             replaced: Default::default(),

@@ -52,7 +52,7 @@ fn history(seed: u64, outcomes: &mut Outcomes) -> Result<usize, Failure> {
     let (mut world, mut rng) = (World::new(Settings::scripted(seed, 3, NODES)), Rng::new(seed));
     world.start_backups();
     world.run_for(Duration::from_secs(5))?;
-    world.release(shop(0));
+    world.release(shop(0), false);
     world.wait_for("the stack runs", SOON, runs)?;
     for volume in VOLUMES {
         let stops = volume == VOLUMES[2] && seed.is_multiple_of(2);
@@ -66,7 +66,7 @@ fn history(seed: u64, outcomes: &mut Outcomes) -> Result<usize, Failure> {
     for step in 0..60 {
         let (host, volume) = (rng.place(NODES), VOLUMES[rng.place(VOLUMES.len())]);
         match rng.place(16) {
-            0 => world.release(shop(step)),
+            0 => world.release(shop(step), false),
             1 => world.operate_on_stack("shop", on_stack::Kind::Snapshot(on_stack::Snapshot {})),
             2..=4 => world.operate_on_stack("shop", restore_stack()),
             5 => world.operate_on_stack(

@@ -8,5 +8,6 @@ mod followers;
 mod histories;
 mod idle;
 mod placement;
+mod releases;
 mod replay;
 mod scenarios;

@@ -98,3 +98,48 @@ fn a_canary_gets_its_weight_and_one_that_responds_with_5xx_is_rolled_back() -> R
     })?;
     cluster.finish()
 }
+
+#[test]
+fn steps_shift_the_traffic_by_themselves_and_a_bad_version_is_rolled_back_in_its_step() -> Result<()> {
+    let cluster = prepare(TestCluster::start(1, 0)?)?;
+    diagnose(&cluster, || {
+        create(
+            &cluster,
+            "web",
+            "--hostname old --route shop.test:8080 --update-canary-steps 0 --update-canary-interval 1h",
+        )?;
+        let client = Client::internal(&cluster)?;
+        client.await_status("https://shop.test/", 200)?;
+        let await_only = |task: &str, headers: &[&str]| {
+            cluster.wait_until(&format!("only `{task}` responds to requests with {headers:?}"), SOON, || {
+                Ok(client.connect("m1", "shop.test")?.tasks(30, headers)?.iter().all(|it| it == task))
+            })
+        };
+        client.under_load("shop.test", "a blue-green update", || {
+            shoal(&cluster, "service update -d --hostname new web")?;
+            await_output(&cluster, UPDATE_STATUS, &["the new tasks get 0% of the requests"])?;
+            await_only("new", &["X-Shoal-Canary: always"])?;
+            await_only("old", &[])?;
+            shoal(&cluster, "service promote -d web")?;
+            await_only("new", &[])?;
+            ensure!(cluster.running("web")?.len() == 2, "the old task stopped before the verdict");
+            shoal(&cluster, "service update -q --update-canary-steps 50 --update-canary-interval 5s web")?;
+            await_tasks(&cluster, "web", 1)?;
+            shoal(&cluster, "service update -q --hostname newer web")?;
+            await_tasks(&cluster, "web", 1)
+        })?;
+
+        let good = cluster.running("web")?;
+        let load = client.load("shop.test");
+        let rolled_back =
+            shoal(&cluster, "service update -d --update-canary-interval 1h --hostname failing web").and_then(
+                |_| await_output(&cluster, UPDATE_STATUS, &["rollback_completed", "5xx responses"]),
+            );
+        load.end()?;
+        rolled_back?;
+        await_tasks(&cluster, "web", 1)?;
+        ensure!(cluster.running("web")? == good, "the rollback started a task");
+        await_only("newer", &[])
+    })?;
+    cluster.finish()
+}
