@@ -2,7 +2,6 @@
 
 import argparse
 import os
-import signal
 import sys
 import tempfile
 from pathlib import Path
@@ -21,7 +20,7 @@ from builds_measures import (
     sizes,
 )
 from cluster import NameTaken
-from harness import arguments, cell, pack_image, publish, recorded, row
+from harness import arguments, cell, pack_image, publish, recorded, row, unwind_on_signals
 from images_cluster import ImageCluster, run
 from report import facts, figure
 from samples import Samples
@@ -71,9 +70,7 @@ def context_table(samples: Samples, given: argparse.Namespace) -> list[str]:
 
 def main() -> None:
     given, samples = arguments("builds", NUMBERS, MEASURES), {name: Samples(name) for name in BUILDERS}
-    # Unwinds like Ctrl-C, which stops the daemons and removes their data.
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
+    unwind_on_signals()
     try:
         cluster = ImageCluster(given.program)
     except NameTaken as error:

@@ -4,13 +4,12 @@ import argparse
 import itertools
 import os
 import shutil
-import signal
 import sys
 import tempfile
 from pathlib import Path
 
 from engine_measures import IMAGE, MEASURES, Setup
-from harness import arguments, cell, publish, recorded, row
+from harness import arguments, cell, publish, recorded, row, unwind_on_signals
 from images_cluster import run
 from isolation import Engine, isolated_dockerd, isolated_shoal
 from report import facts, figure
@@ -60,9 +59,7 @@ def main() -> None:
     given = arguments("engine", NUMBERS, MEASURES)
     if not shutil.which("docker-compose"):
         sys.exit("bench: --engine needs docker-compose: install micromamba, which fetches it")
-    # Unwinds like Ctrl-C, which stops the daemons and removes their data.
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
+    unwind_on_signals()
     shoal, dockerd = Samples("Shoal"), Samples("dockerd")
     loads = [("before", os.getloadavg()[0])]
     # /tmp may be in memory, and both daemons keep their data on the disk of /var.

@@ -1,19 +1,32 @@
-"""Options, test data and output that the modes of `bench` share."""
+"""Options, a cluster, test data and output that the modes of `bench` share."""
 
 import argparse
 import contextlib
 import os
+import signal
 import sys
 import time
 from collections.abc import Collection, Iterator
 from pathlib import Path
 
+from cluster import Cluster
 from images_cluster import run
 from main import FAILURES
 from report import figure, with_spread
 from samples import Samples
 
 MB = 1_000_000
+
+
+class IsolatedCluster(Cluster):
+    """A cluster that leaves the host's network unchanged."""
+
+    def __init__(self, program: str, image: Path) -> None:
+        Cluster.__init__(self, program, str(image))
+
+    def up(self, managers: int = 3, workers: int = 2) -> None:
+        size = (f"--managers={managers}", f"--workers={workers}")
+        Cluster.command(self, "up", "--name", self.name, "--no-host-link", *size, timeout=180)
 
 
 def arguments(
@@ -37,6 +50,12 @@ def arguments(
         if (value := getattr(given, option.replace("-", "_"))) < minimum:
             parser.error(f"--{option} {value}: use {minimum} or more")
     return given
+
+
+def unwind_on_signals() -> None:
+    """Makes SIGTERM and SIGHUP unwind like Ctrl-C, which stops the daemons and removes their data."""
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
 
 
 def write_random(path: Path, megabytes: int) -> None:

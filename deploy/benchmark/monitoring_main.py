@@ -1,13 +1,12 @@
 """Benchmarks log search, the access log and idle CPU. Started by bench --monitoring."""
 
 import os
-import signal
 import sys
 import tempfile
 from pathlib import Path
 
 from cluster import NameTaken
-from harness import arguments, comparison, pack_image, publish, recorded
+from harness import arguments, comparison, pack_image, publish, recorded, unwind_on_signals
 from images_cluster import ImageCluster
 from monitoring_measures import (
     CORPUS_MB,
@@ -36,9 +35,7 @@ ROWS = {
 def main() -> None:
     numbers = {"runs": (3, 1), "logs-mb": (1000, CORPUS_MB), "seconds": (5, 1)}
     given = arguments("monitoring", numbers, ["idle", "search", "requests"])
-    # Unwinds like Ctrl-C, which stops the daemons and removes their data.
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
+    unwind_on_signals()
     try:
         cluster = ImageCluster(given.program)
     except NameTaken as error:

@@ -3,14 +3,13 @@
 import argparse
 import contextlib
 import os
-import signal
 import sys
 import tempfile
 from pathlib import Path
 
 import outages_measures as measures
 from cluster import CallFailed, Cluster, NameTaken
-from harness import arguments, cell, pack_image, publish, recorded, row
+from harness import IsolatedCluster, arguments, cell, pack_image, publish, recorded, row, unwind_on_signals
 from images_cluster import run
 from outages_client import RATE
 from outages_measures import DISTURBANCE_SECONDS, DISTURBANCES, IMAGE, OUTAGES, Deployment, Fault
@@ -20,17 +19,6 @@ from swarm import Swarm
 
 OTHERS = {"volume": measures.volume, "idle": measures.idle}
 NO_IPVS = "Swarm was not measured: its published ports need IPVS, which this kernel lacks. Use --swarm-vm."
-
-
-class IsolatedCluster(Cluster):
-    """A cluster that leaves the host's network unchanged."""
-
-    def __init__(self, program: str, image: Path) -> None:
-        Cluster.__init__(self, program, str(image))
-
-    def up(self, managers: int = 3, workers: int = 2) -> None:
-        size = (f"--managers={managers}", f"--workers={workers}")
-        Cluster.command(self, "up", "--name", self.name, "--no-host-link", *size, timeout=180)
 
 
 def has_ipvs() -> bool:
@@ -89,9 +77,7 @@ def main() -> None:
     with_swarm = given.with_swarm or given.swarm_vm
     if with_swarm and not compared:
         sys.exit(f"bench: --only selects nothing for Swarm: choose from {', '.join(OUTAGES)}")
-    # Unwinds like Ctrl-C, which stops the daemons and removes their data.
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
+    unwind_on_signals()
     ours, swarm = Samples("Shoal"), Samples("Swarm")
     loads, notes = [("before", os.getloadavg()[0])], []
     # With --swarm-vm, this process runs in the guest, which has no Shoal.

@@ -1,7 +1,6 @@
 """Benchmarks the release of one changed source file on Shoal and on Swarm. Started by bench --release."""
 
 import os
-import signal
 import subprocess
 import sys
 import tempfile
@@ -11,7 +10,7 @@ from pathlib import Path
 from builds_builders import BASE, Host
 from builds_contexts import context, write_files
 from cluster import CallFailed, NameTaken
-from harness import arguments, cell, pack_image, publish, recorded, row
+from harness import arguments, cell, pack_image, publish, recorded, row, unwind_on_signals
 from images_cluster import ImageCluster, run
 from release_clusters import PORT, Target, shoal, swarm
 from report import facts, figure
@@ -77,9 +76,7 @@ def table(samples: dict[str, Samples]) -> list[str]:
 def main() -> None:
     given = arguments("release", {"runs": (3, 1)}, CLUSTERS)
     samples = {name: Samples(name) for name in CLUSTERS}
-    # Unwinds like Ctrl-C, which stops the daemons and removes their data.
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
+    unwind_on_signals()
     try:
         cluster = ImageCluster(given.program)
     except NameTaken as error:

@@ -1,14 +1,13 @@
 """Benchmarks snapshots and moves of volumes. Started by bench --volumes."""
 
 import os
-import signal
 import sys
 import tempfile
 from pathlib import Path
 
 from builds_contexts import write_files
 from cluster import NameTaken
-from harness import arguments, comparison, publish, recorded
+from harness import arguments, comparison, publish, recorded, unwind_on_signals
 from images_cluster import ImageCluster, run
 from report import facts
 from samples import Samples
@@ -31,9 +30,7 @@ def main() -> None:
     given = arguments("volumes", numbers, ["database", "files"])
     # The size of the database in MB, and the number of small files next to it.
     workloads = {"database": (given.database_mb, 0), "files": (16, given.files)}
-    # Unwinds like Ctrl-C, which stops the daemons and removes their data.
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
+    unwind_on_signals()
     try:
         cluster = ImageCluster(given.program)
     except NameTaken as error:
