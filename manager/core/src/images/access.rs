@@ -4,7 +4,7 @@ use super::tracker::Scope;
 use crate::{
     queries::credentials::login_for,
     state::{
-        State,
+        State, checks_repositories,
         records::{
             catalog::ImageName,
             catalog_change::CatalogChange,
@@ -110,7 +110,13 @@ pub fn nodes_with_image(
     let has_run = |task: &&Arc<Task>| {
         task.status.running_at.is_some() && has_image(&task.spec) && login_for(state, task) == login
     };
-    tasks.filter(has_run).filter_map(|task| task.node).collect()
+    let is_checking = |node: &NodeId| {
+        state
+            .node(*node)
+            .and_then(|it| it.description.as_ref())
+            .is_some_and(|it| checks_repositories(it.feature_level))
+    };
+    tasks.filter(has_run).filter_map(|task| task.node).filter(is_checking).collect()
 }
 
 fn tasks_using<'a>(

@@ -28,7 +28,7 @@ use crate::{
     state::{
         Change, State,
         derived::{
-            services::slot_spec,
+            services::{runs_beside, slot_spec},
             tasks::{holds_node, is_live, is_lost, runs},
         },
         invariants::holds::is_fenced,
@@ -124,10 +124,16 @@ fn stop_replaced(
     let is_current = |task: &Task| task.task_version == wanted;
     let has_taken_over = |task: &&Task| runs(state, task) && !must_leave(state, task);
     let heirs = slot.live().filter(has_taken_over);
-    let Some(heir) = heirs.max_by_key(|task| (is_current(task), slots::age(task))) else { return };
+    // During canary steps, a version that was superseded before it had passed gives way to the one that has.
+    let is_stable = |task: &Task| runs_beside(service).is_some_and(|it| it.task_version == task.task_version);
+    let Some(heir) = heirs.max_by_key(|task| (is_current(task), is_stable(task), slots::age(task))) else {
+        return;
+    };
     // One that runs but is out of date, as the next update came before it did, still takes the place
     // of those before it.
-    let is_before = |task: &Task| !is_current(task) && slots::age(task) < slots::age(heir);
+    let is_before = |task: &Task| {
+        !is_current(task) && (slots::age(task) < slots::age(heir) || is_stable(heir) && !is_stable(task))
+    };
     // Nor does one that is not ready, while the other is.
     let is_kept = |task: &Task| serves(state, task) && !serves(state, heir);
     // One that is to go on elsewhere runs until it does. The next one has as long for that as in an update.

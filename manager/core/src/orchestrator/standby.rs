@@ -7,7 +7,10 @@ use crate::{
     queries::watched_image::failure_action,
     state::{
         State,
-        derived::{services::runs_beside, tasks::is_live},
+        derived::{
+            services::runs_beside,
+            tasks::{is_live, runs},
+        },
     },
 };
 use proto::model::{
@@ -22,7 +25,8 @@ pub(super) fn is_standby(state: &State, service: &Service, task: &Task) -> bool 
         it.task_version == previous.task_version && is_live(it) && serves(state, it) && !must_leave(state, it)
     };
     if runs_beside(service).is_some() {
-        return is_good(task);
+        // It may be unready only for a moment.
+        return task.task_version == previous.task_version && runs(state, task) && !must_leave(state, task);
     }
     let restart = &service.spec.task.restart;
     previous.task_version != service.task_version

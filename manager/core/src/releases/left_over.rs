@@ -54,18 +54,15 @@ pub fn unrestorable<'a>(state: &'a State, stack: &Stack, number: u64) -> Vec<&'a
     pruned(state, stack, target).filter(|name| last_deployed(state, stack, target, name).is_none()).collect()
 }
 
-/// A service that a user removed before a release pruned anything stays removed.
+/// A service that a user has removed stays removed.
 fn pruned<'a>(
     state: &'a State,
     stack: &Stack,
     target: &'a Release,
 ) -> impl Iterator<Item = &'a Name> + use<'a> {
     let later = state.releases(stack.id).iter().filter(|it| it.number > target.number);
-    target.left_over.iter().filter(move |name| {
-        let first_without =
-            later.clone().find(|it| !it.left_over.contains(*name) && find(&it.spec, name).is_none());
-        state.service_named(name).is_none() && first_without.is_some_and(|it| it.options.prune)
-    })
+    let is_pruned = move |name: &Name| later.clone().any(|it| it.pruned.contains(name));
+    target.left_over.iter().filter(move |name| state.service_named(name).is_none() && is_pruned(name))
 }
 
 fn last_deployed<'a>(

@@ -40,16 +40,18 @@ pub(super) fn blocker(state: &State, release: &Release, name: &Name) -> Option<S
         return None;
     }
     let unmet = unmet_dependency(state, release, name).map(conditions::in_words);
-    let promotion = || Some(format!("the promotion of service {}", awaited_canary(release, name)?));
+    let promotion = || Some(format!("the promotion of service {}", awaited_canary(state, release, name)?));
     Some(format!("waiting for {}", unmet.or_else(promotion)?))
 }
 
 /// Returns the service whose canaries must be promoted before a worker or scheduled job gets the new code. A share of the requests
 /// can be tried on it, but not a share of a queue.
-pub fn awaited_canary<'a>(release: &'a Release, name: &Name) -> Option<&'a Name> {
+pub fn awaited_canary<'a>(state: &State, release: &'a Release, name: &Name) -> Option<&'a Name> {
     let specs = || release.spec.services.iter().map(|one| &one.spec);
     let is_unfinished = |name| release.progress.services.get(name).is_some_and(|phase| *phase != Phase::Done);
-    let canary = specs().find(|it| it.update.has_canaries() && is_unfinished(&it.name))?;
+    let canary = specs()
+        .find(|it| it.update.has_canaries() && is_unfinished(&it.name))
+        .filter(|_| state.has_gradual_releases())?;
     specs().any(|it| it.name == *name && is_background(&release.spec, it)).then_some(&canary.name)
 }
 

@@ -14,10 +14,11 @@ use crate::{
 };
 use proto::model::{
     Content, IdSource, Name, Payload, PayloadKind, PayloadName, Problems, RolloutConfig, RolloutOrder,
-    RolloutState, Service, Stack, StackSpec, Timestamp,
+    RolloutState, Service, Stack, StackService, StackSpec, Timestamp,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem::discriminant,
     sync::Arc,
 };
 
@@ -67,11 +68,20 @@ pub(super) fn restore(
 ) -> Result<Started, RollbackError> {
     let target = &left_over::with_pruned(state, stack, target);
     let ids = NewIds::draw(&target.spec, ids);
-    let spec = with_current_ids(state, target, &ids);
+    let mut spec = with_current_ids(state, target, &ids);
+    // A job would run if it got its mode back, so the service that has taken its name is only removed.
+    let was_job = |one: &&StackService| {
+        let has_other_mode = |it: &Arc<Service>| discriminant(&it.spec.mode) != discriminant(&one.spec.mode);
+        verdict::runs_once(&spec, &one.spec)
+            && state.service_named(&one.spec.name).is_some_and(has_other_mode)
+    };
+    let former_jobs: BTreeSet<Name> =
+        spec.services.iter().filter(was_job).map(|one| one.spec.name.clone()).collect();
+    spec.services.retain(|one| !former_jobs.contains(&one.spec.name));
     let run_once = spec.services.iter().filter(|one| verdict::runs_once(&spec, &one.spec));
     let selection = Selection {
         skipped: run_once.map(|one| one.spec.name.clone()).chain(kept.iter().cloned()).collect(),
-        removed: &added_since(state, stack, target) - kept,
+        removed: &(&added_since(state, stack, target) | &former_jobs) - kept,
         ignores_dependencies: true,
         ..Selection::default()
     };

@@ -2,7 +2,7 @@
 
 use super::{
     batch::{self, Batch},
-    order,
+    left_over, order,
     unseen_steps::is_unseen,
     verdict,
 };
@@ -84,6 +84,7 @@ pub fn deploy(
         options,
         logins,
         reruns: selection.reruns,
+        pruned: if options.prune { left_over::names(state, &spec) } else { BTreeSet::new() },
         ..record(&whole.state, Arc::new(spec), now)
     };
     if options.is_ordered && !options.cancel_running {
@@ -212,7 +213,8 @@ pub(super) fn record(state: &State, spec: Arc<StackSpec>, now: Timestamp) -> Rel
         restores: None,
         payloads: payloads.map(|payload| payload.map(|it| (it.id, it.newest()))).collect(),
         networks: networks.map(|it| (it.id, it.spec.name.clone())).collect(),
-        left_over: super::left_over::names(state, &spec),
+        left_over: left_over::names(state, &spec),
+        pruned: BTreeSet::new(),
         spec,
         logins: BTreeMap::new(),
         reruns: BTreeSet::new(),

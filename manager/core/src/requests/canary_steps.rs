@@ -6,7 +6,16 @@ use proto::model::{Problems, RolloutOrder, ServiceMode, ServiceSpec, field_path:
 /// Rejects steps whose weights could not hold.
 pub(super) fn check(state: &State, spec: &ServiceSpec) -> Result<(), Problems> {
     const NEED: &str = "steps run the old and the new tasks side by side";
-    let message = if spec.update.canary_steps.is_empty() {
+    let has_steps = !spec.update.canary_steps.is_empty();
+    let own = state.followers_of(spec);
+    let joined = state.owner_of(spec).filter(|it| !it.spec.update.canary_steps.is_empty()).map(|_| spec);
+    let mut followers = own.iter().map(|it| &*it.spec).filter(|_| has_steps).chain(joined);
+    let message = if let Some(follower) = followers.find(|it| is_single(it)) {
+        format!(
+            "{NEED}, but two tasks of service {} would share a volume, port or address: remove the steps of its owner",
+            follower.name
+        )
+    } else if !has_steps {
         return Ok(());
     } else if !state.has_gradual_releases() {
         "steps need a final upgrade: run `shoal swarm upgrade --finalize`".to_owned()
@@ -24,6 +33,14 @@ pub(super) fn check(state: &State, spec: &ServiceSpec) -> Result<(), Problems> {
         return Ok(());
     };
     Err(Problems::one(UPDATE_CANARY_STEPS, message))
+}
+
+/// Returns whether a follower cannot have two tasks in a slot.
+fn is_single(spec: &ServiceSpec) -> bool {
+    single_writer_sources(spec).next().is_some()
+        || spec.host_ports().next().is_some()
+        || spec.task.has_fixed_address()
+        || spec.task.container.confinement.mac_address.is_some()
 }
 
 #[cfg(test)]
@@ -45,5 +62,26 @@ mod tests {
         ] {
             assert!(check(web).unwrap_err().contains(cause), "{cause}");
         }
+    }
+
+    #[test]
+    fn steps_need_followers_that_can_overlap_too() {
+        let web = service("web").route("shop.test", 80).order(RolloutOrder::StartFirst);
+        let (with_steps, writer) =
+            (web.clone().update(|it| it.canary_steps = vec![5]), service("log").joins("web").volume("logs"));
+        let mut harness = TestHarness::new();
+        harness.create(with_steps.clone());
+        assert!(
+            check(&harness.state, &writer.clone().build())
+                .unwrap_err()
+                .to_string()
+                .contains("of service log")
+        );
+        let mut harness = TestHarness::new();
+        harness.create(web);
+        harness.create(writer);
+        assert!(
+            check(&harness.state, &with_steps.build()).unwrap_err().to_string().contains("of service log")
+        );
     }
 }

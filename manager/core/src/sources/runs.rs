@@ -45,8 +45,13 @@ pub fn awaits_images(state: &State, source: &Source, commit: &str) -> bool {
     let release = state.stack_named(stack).and_then(|stack| state.latest_release(stack.id));
     let other = state.source(stack);
     let lacks_commit = other.and_then(|it| it.repository.as_ref()).is_some_and(|other| {
-        let has_it =
-            |run: &Run| run.commit.starts_with(commit) && matches!(run.state, RunState::Succeeded(_));
+        // A run succeeds when its canaries await promotion, and they may be rejected.
+        let has_passed = |number| release.is_some_and(|it| it.number == number && it.has_succeeded());
+        let has_it = |run: &Run| {
+            run.commit.starts_with(commit)
+                && matches!(run.state, RunState::Succeeded(_))
+                && run.release.is_none_or(has_passed)
+        };
         (&other.url.remote, &other.url.reference) == (&own.url.remote, &own.url.reference)
             && !other.runs.last().is_some_and(has_it)
     });

@@ -496,4 +496,8 @@ fn a_stack_that_takes_its_images_from_another_waits_until_that_has_deployed_the_
         runs::finish(&cluster.0.state, TokenDigest([1; 32]), 0, RunOutput::default(), cluster.0.now).unwrap();
     cluster.0.change(store(&cluster.0.state, &"staging".parse().unwrap(), done));
     assert_eq!([awaits(&cluster, "c1"), awaits(&cluster, "c2")], [false, true]);
+    let mut rejected = cluster.0.state.source(&"staging".parse().unwrap()).unwrap().clone();
+    rejected.repository.as_mut().unwrap().runs[0].release = Some(7);
+    cluster.0.change(store(&cluster.0.state, &"staging".parse().unwrap(), rejected));
+    assert!(awaits(&cluster, "c1"), "the run's release is not what staging runs");
 }

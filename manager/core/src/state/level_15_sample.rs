@@ -60,6 +60,7 @@ pub(super) fn add(harness: &mut TestHarness) {
     let latest = harness.state.stacks().find_map(|it| Some((it.id, harness.state.latest_release(it.id)?)));
     let (stack, mut release) = latest.map(|(stack, release)| (stack, release.clone())).unwrap();
     (release.number, release.left_over) = (release.number + 1, [name("old")].into());
+    release.pruned = [name("older")].into();
     harness.change(Change::AddRelease { stack, release: Box::new(release) });
     let task = harness
         .state
@@ -84,7 +85,7 @@ pub(super) fn assert_present(state: &State) {
         state
             .stacks()
             .filter_map(|it| state.latest_release(it.id))
-            .any(|it| it.left_over.contains(&name("old")))
+            .any(|it| it.left_over.contains(&name("old")) && it.pruned.contains(&name("older")))
     );
     assert!(state.tasks().any(|task| task.status.is_unhealthy()));
     assert_eq!(state.stack_named(&name("shop")).unwrap().spec.variables, variables());

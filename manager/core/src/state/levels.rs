@@ -21,6 +21,11 @@ pub(crate) fn filters_ports(level: u32) -> bool {
     level >= SINGLE_COPY_LEVEL
 }
 
+/// Returns whether a node of a feature level checks that a blob belongs to the repository for which the leader has assigned it.
+pub(crate) fn checks_repositories(level: u32) -> bool {
+    level >= SINGLE_COPY_LEVEL
+}
+
 impl State {
     /// Returns whether the cluster has reached a feature level.
     pub(super) fn has_level(&self, level: u32) -> bool {

@@ -70,7 +70,7 @@ pub use apply::{Applied, Refusal};
 pub use audit::{AuditEvent, AuditRecord};
 pub use change::{Change, Event, EventKind, Expect, NewRun, NewTask, ObjectId, Transaction};
 pub use ipam_index::IpamOwner;
-pub(crate) use levels::filters_ports;
+pub(crate) use levels::{checks_repositories, filters_ports};
 pub(crate) use loads::{Load, host_ports};
 pub use service_update::ServiceUpdate;
 pub use snapshot::{StateSnapshot, StateSnapshotError};

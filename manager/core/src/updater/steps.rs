@@ -8,11 +8,11 @@
 //! `error_rates` judges the responses meanwhile.
 
 use super::view::View;
-use crate::{
-    queries::budget::serves,
-    state::{
-        State,
-        derived::{services::runs_beside, tasks::is_live},
+use crate::state::{
+    State,
+    derived::{
+        services::runs_beside,
+        tasks::{is_live, runs},
     },
 };
 use proto::model::{Rollout, Timestamp, rollout::CanaryStep};
@@ -36,9 +36,7 @@ pub(super) enum Next {
 pub(super) fn next(state: &State, view: &View<'_>) -> Option<Next> {
     let View { service, rollout, config, moment, .. } = *view;
     let old = runs_beside(service)?.task_version;
-    state
-        .tasks_of(service.id)
-        .find(|task| task.task_version == old && is_live(task) && serves(state, task))?;
+    state.tasks_of(service.id).find(|task| task.task_version == old && is_live(task) && runs(state, task))?;
     if let Some(CanaryStep { since, .. }) = rollout.step {
         let length = config.step_length();
         let end = moment.due(since + length, length).max(moment.leader_since + length.min(NEW_LEADER_SPAN));

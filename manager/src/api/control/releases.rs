@@ -170,7 +170,7 @@ pub(super) fn view(state: &State, release: &Release) -> wire::Release {
         waiting_for: releases::waiting_for(state, release, &spec.name).unwrap_or_default(),
         withdrawn: !release.is_running() && release.withholds(&spec.name),
         follows_promotion: release.withholds(&spec.name)
-            && releases::awaited_canary(release, &spec.name).is_some(),
+            && releases::awaited_canary(state, release, &spec.name).is_some(),
     };
     let (outcome, failure) = match &release.progress.end {
         None => (release::State::Running, None),

@@ -4,7 +4,7 @@
 //! that still work, and add a start to the outage.
 
 use crate::{
-    queries::budget::serves,
+    queries::{budget::serves, slots::age},
     state::{
         State,
         derived::tasks::{is_live, is_lost, runs},
@@ -16,9 +16,16 @@ use proto::model::{Service, Task, TaskState};
 pub(super) fn is_spared(state: &State, service: &Service, task: &Task) -> bool {
     let others =
         || state.tasks_of(service.id).filter(|it| it.slot != task.slot && is_live(it) && !is_lost(state, it));
-    // A replica that has never had a node takes nothing over.
-    let may_serve =
-        |it: &Task| it.status.state != TaskState::Pending || service.restarts.contains_key(&it.slot);
+    // A pending task counts only if it follows a failure, which frees a node for it.
+    let may_serve = |it: &Task| {
+        let last = state
+            .tasks_in(service.id, it.slot)
+            .filter(|old| old.status.state >= TaskState::Assigned)
+            .max_by_key(|old| age(old));
+        let has_failed = |old: &Task| old.status.state == TaskState::Failed || old.status.is_unhealthy();
+        it.status.state != TaskState::Pending
+            || last.is_some_and(|old| has_failed(old) && !is_lost(state, old))
+    };
     let outlasts =
         |it: &Task| serves(state, it) || runs(state, it) && it.status.is_unhealthy() && it.slot > task.slot;
     task.status.is_unhealthy() && others().any(|it| may_serve(it)) && !others().any(|it| outlasts(it))
@@ -30,7 +37,7 @@ mod tests {
         state::Change,
         testing::{ServiceBuilder, TestHarness, network_spec, node, service},
     };
-    use proto::model::{HealthStatus, RolloutState, ServiceId, TaskId, TaskStatus};
+    use proto::model::{HealthStatus, RolloutState, ServiceId, Task, TaskId, TaskState, TaskStatus};
     use std::time::Duration;
 
     fn running(service: ServiceBuilder) -> (TestHarness, ServiceId) {
@@ -42,13 +49,15 @@ mod tests {
         (harness, web)
     }
 
+    fn fail_check(harness: &mut TestHarness, task: &Task) {
+        let health =
+            HealthStatus { serial: 9, ready: false, message: "no database".into(), has_failed: true };
+        let status = TaskStatus { health: Some(health.into()), ..task.status.clone() };
+        harness.change(Change::ReportStatus { task: task.id, status });
+    }
+
     fn fail_checks(harness: &mut TestHarness, web: ServiceId) {
-        for task in harness.live(web) {
-            let health =
-                HealthStatus { serial: 9, ready: false, message: "no database".into(), has_failed: true };
-            let status = TaskStatus { health: Some(health.into()), ..task.status.clone() };
-            harness.change(Change::ReportStatus { task: task.id, status });
-        }
+        harness.live(web).iter().for_each(|task| fail_check(harness, task));
         harness.pass();
     }
 
@@ -86,5 +95,22 @@ mod tests {
         harness.run_for(Duration::from_secs(1));
         fail_checks(&mut harness, web);
         assert_eq!(harness.service(web).rollout.as_ref().unwrap().state, RolloutState::Paused);
+    }
+
+    #[test]
+    fn a_replica_that_has_lost_its_node_spares_no_other() {
+        let (mut harness, web) = running(service("web").replicas(2).max_per_node(1));
+        let second = harness.add(node(2));
+        harness.settle();
+        let other = harness.live(web).into_iter().find(|it| it.node == Some(second)).unwrap();
+        harness.report(&other, TaskState::Failed);
+        harness.run_for(Duration::from_secs(6));
+        harness.offline.insert(second);
+        harness.run_for(Duration::from_secs(30));
+        let task =
+            harness.live(web).into_iter().find(|it| it.node.is_some_and(|node| node != second)).unwrap();
+        fail_check(&mut harness, &task);
+        harness.pass();
+        assert_eq!(unhealthy(&harness, web), []);
     }
 }

@@ -156,9 +156,17 @@ fn a_rollback_creates_a_service_again_that_was_left_running_and_then_pruned() {
             shop.0.remove(shop.id("db"));
             shop.wait();
         }
-        shop.deploy(only_web(), Options { prune: is_pruned, ..ORDERED });
+        shop.deploy(only_web(), Options { prune: true, ..ORDERED });
         assert!(!shop.has("db"));
         shop.roll_back(Some(2)).unwrap();
         assert_eq!(shop.has("db").then(|| shop.running("db")), is_pruned.then(|| vec!["db:1".to_owned()]));
     }
+}
+
+#[test]
+fn a_rollback_removes_a_service_that_was_a_job_and_does_not_run_the_job() {
+    let app = |task| stack("shop").service(web("app:1")).service(task);
+    let mut shop = Shop::with(app(super::job("app:1")));
+    shop.deploy(app(service("migrate").image(BROKEN_IMAGE)), ROLLS_BACK);
+    assert_eq!((shop.failure(2).rolled_back_by, shop.has("migrate")), (Some(3), false));
 }

@@ -46,6 +46,9 @@ pub struct Release {
     /// The stack's services that `spec` lacks, and that kept running. Needs feature level 15.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_over: BTreeSet<Name>,
+    /// The services that it prunes. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub pruned: BTreeSet<Name>,
 }
 
 /// Who started a release, and why.

@@ -4,10 +4,13 @@ use super::{images, rollout};
 use crate::{
     networks,
     requests::service::Control,
+    state::Change,
     testing::{ServiceBuilder, TestHarness, network_spec, node, service},
     updater::edge_canary,
 };
-use proto::model::{FailureAction, NetworkId, RolloutOrder, RolloutState, ServiceId, TaskState};
+use proto::model::{
+    FailureAction, HealthStatus, NetworkId, RolloutOrder, RolloutState, ServiceId, TaskState, TaskStatus,
+};
 use std::time::Duration;
 
 /// A routed service with two replicas, whose update to `app:2` has started its new tasks.
@@ -123,4 +126,23 @@ fn steps_wait_for_capacity_instead_of_stopping_an_old_task() {
     assert_eq!((scene.after(60), scene.images().as_str()), (Some(0), "app:1 x2, app:2 x2"));
     scene.harness.settle();
     assert_eq!(scene.images(), "app:1 x2");
+}
+
+#[test]
+fn a_second_update_during_a_step_keeps_the_version_that_has_passed() {
+    let mut scene = Scene::new(&[5], |web| web);
+    scene.harness.update_image(scene.id, "app:3");
+    scene.harness.pass();
+    assert!(!scene.images().contains("app:2"), "{}", scene.images());
+    assert_eq!((scene.after(20), scene.images().as_str()), (Some(5), "app:1 x2, app:3 x2"));
+}
+
+#[test]
+fn an_old_task_that_is_not_ready_for_a_moment_ends_no_step() {
+    let mut scene = Scene::new(&[5], |web| web.replicas(1));
+    let old = scene.harness.live(scene.id).into_iter().min_by_key(|task| task.task_version).unwrap();
+    let health = HealthStatus { serial: 9, ready: false, message: String::new(), has_failed: false };
+    let status = TaskStatus { health: Some(health.into()), ..old.status.clone() };
+    scene.harness.change(Change::ReportStatus { task: old.id, status });
+    assert_eq!((scene.after(1), scene.images().as_str()), (Some(5), "app:1 x1, app:2 x1"));
 }
