@@ -77,7 +77,10 @@ fn line(name: &str, step: &Step) -> Line {
     Line {
         name: format!("{name} {}/{}", step.arrived, step.wanted),
         state,
-        reason: waits.filter(|_| !arrived).map(|line| quote::short_digests(&line.reason)).unwrap_or_default(),
+        reason: waits
+            .filter(|line| !arrived || line.state == Some(TaskState::Running))
+            .map(|line| quote::short_digests(&line.reason))
+            .unwrap_or_default(),
         before: behind.map(|line| line.before.clone()).unwrap_or_default(),
         pull: waits.filter(|_| !arrived).and_then(|line| line.pull.clone()),
     }

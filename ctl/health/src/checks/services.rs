@@ -28,7 +28,10 @@ fn rollout_in_progress(service: &Service) -> Option<String> {
         RolloutState::RollbackStarted => "rollback",
         _ => return None,
     };
-    Some(format!("{kind} in progress, {} of {} slots done", rollout.done, rollout.total))
+    Some(match rollout.step_weight {
+        Some(weight) => format!("{kind} in progress, the new version gets {weight}% of the requests"),
+        None => format!("{kind} in progress, {} of {} slots done", rollout.done, rollout.total),
+    })
 }
 
 pub(crate) fn check(observed: &Observed, lost: &LostNodes<'_>, now_ms: i64) -> Check {

@@ -51,7 +51,7 @@ pub struct Line {
     pub name: String,
     /// The state of the task that is to run there; `None` before there is one.
     pub state: Option<TaskState>,
-    /// Why it does not run, if that is known.
+    /// Why it does not run, if that is known; or else the current canary step.
     pub reason: String,
     /// Why the task before it ended, if that is known.
     pub before: String,
@@ -233,7 +233,10 @@ impl Progress {
         Line {
             name: format!("{service_name}.{place}"),
             state: slot.state,
-            reason: slot.reason.clone(),
+            reason: match service.rollout.as_ref().and_then(|it| it.step_weight).filter(|_| slot.arrived) {
+                Some(weight) => format!("the new version gets {weight}% of the requests"),
+                None => slot.reason.clone(),
+            },
             before: slot.before.clone(),
             pull: slot.pull.clone(),
         }

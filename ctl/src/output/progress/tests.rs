@@ -378,3 +378,13 @@ fn a_transfer_between_nodes_is_shown_for_services_and_stacks_and_fits_a_terminal
         assert_eq!(screen::picture(&step, [80, 24])[1], format!("{name}: pulling image: {PROGRESS}"));
     }
 }
+
+#[test]
+fn a_canary_step_shows_its_weight() {
+    let mut updating = rolling(service(1), RolloutState::Updating);
+    updating.rollout.as_mut().unwrap().step_weight = Some(25);
+    let step = spec_progress(&updating).view(&view(&updating, &[second_version(ran("1", 0))]), NOW_MS);
+    let part = crate::output::stack_progress::Part { name: "web".into(), step };
+    let printed = crate::output::stack_progress::PlainLog::default().change(&part);
+    assert_eq!(printed.unwrap(), "web 1/1: running: the new version gets 25% of the requests");
+}
