@@ -82,6 +82,7 @@ fn a_task_has_its_own_devices_as_they_are_described_and_nobody_else_has_them() -
 
     // Compose's requests share the devices that nobody holds exclusively.
     cluster.shoal(&["service", "rm", "by-name"])?;
+    cluster.wait_until("its devices are free", SOON, || Ok(cluster.shoal(&["ps", "-aq"])?.is_empty()))?;
     let file = |replicas: u32, devices: &str| {
         format!(
             "services: {{ml: {{image: 'test:1', command: [sh, -c, 'echo $$CARD; exec sleep 1000000'], stop_signal: SIGKILL, \
