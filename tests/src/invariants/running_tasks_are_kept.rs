@@ -1,4 +1,4 @@
-//! The leader stops a running task only if it was replaced or is no longer wanted. A replacement counts once it has a node.
+//! The leader stops a running task only if it was replaced, is unhealthy or is no longer wanted. A replacement counts once it has a node.
 
 use super::{Broken, Kept, holds_node, named};
 use manager_core::{
@@ -13,6 +13,7 @@ pub(super) fn check(before: &State, transaction: &Transaction, after: &State) ->
         if let Change::SetDesired { task, desired: DesiredState::Shutdown } = change
             && let Some(task) = before.task(*task)
             && (task.desired, task.status.state) == (DesiredState::Running, TaskState::Running)
+            && !task.status.is_unhealthy()
             && is_wanted(after, task)
             && !is_replaced(after, task)
             && !is_held(after, task)
