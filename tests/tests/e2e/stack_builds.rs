@@ -25,7 +25,7 @@ fn stack(cluster: &TestCluster, project: &Path, args: &[&str]) -> Result<String>
     Ok(stderr)
 }
 
-fn image(cluster: &TestCluster, service: &str) -> Result<String> {
+pub(crate) fn image(cluster: &TestCluster, service: &str) -> Result<String> {
     let format = "{{.Spec.TaskTemplate.ContainerSpec.Image}}";
     Ok(cluster.shoal(&["service", "inspect", "--format", format, service])?.trim().to_owned())
 }

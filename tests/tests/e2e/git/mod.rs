@@ -1,5 +1,6 @@
 //! Stacks that follow a repository on an OpenSSH server. The shop's test has a forge.
 
+mod images_from;
 mod paths;
 pub(crate) mod working_copy;
 
