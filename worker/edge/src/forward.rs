@@ -26,6 +26,9 @@ const SAFE_IDLE: Duration = Duration::from_secs(1);
 /// The time between attempts to connect to a woken task that does not listen yet.
 const START_RETRY: Duration = Duration::from_millis(50);
 
+/// The maximum number of tasks of other versions that are asked for a missing file.
+const FILE_ATTEMPTS: usize = 4;
+
 /// An attempt without a response.
 enum Failed {
     /// It must not be retried.
@@ -128,7 +131,9 @@ pub(crate) async fn forward(
 }
 
 impl Call<'_> {
-    /// Asks another version for a file that `version` lacks. Returns `None` unless it has the file.
+    /// Asks the other versions for a file that `version` lacks. Returns `None` unless one has the file.
+    ///
+    /// There can be several, because a WebSocket keeps a task draining into the next update.
     async fn find_file(
         &self,
         request: Request<RequestBody>,
@@ -137,11 +142,19 @@ impl Call<'_> {
         if !request.method().is_safe() || !is_file(request.uri().path()) {
             return None;
         }
-        let now = now();
-        let mut lease = Lease::new(self.upstream.service.other_version(version, now)?, self.upstream.port);
-        let response = self.attempt(&mut lease, false, now, request).await.ok()?;
-        (response.status().is_success() || response.status() == StatusCode::NOT_MODIFIED)
-            .then_some((response, lease))
+        let mut untried = self.upstream.service.other_versions(version, now());
+        untried.reverse();
+        for _ in 0..FILE_ATTEMPTS {
+            let mut lease = Lease::new(untried.pop()?, self.upstream.port);
+            let Ok(response) = self.attempt(&mut lease, false, now(), copy_head(&request)).await else {
+                continue;
+            };
+            if response.status().is_success() || response.status() == StatusCode::NOT_MODIFIED {
+                return Some((response, lease));
+            }
+            untried.retain(|other| other.version() != lease.backend.version());
+        }
+        None
     }
 
     async fn attempt(

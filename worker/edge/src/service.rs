@@ -10,6 +10,7 @@ use http::{HeaderMap, HeaderName, header::COOKIE};
 use proto::model::{EdgeService, Route};
 use std::{
     cell::Cell,
+    cmp::Reverse,
     hash::{BuildHasher, RandomState},
     sync::{
         Arc,
@@ -135,12 +136,15 @@ impl Service {
         preference.side.is_none() && preference.pins.is_empty() && self.tasks.load().versions.have_others()
     }
 
-    /// Returns the least busy task of another version.
-    pub fn other_version(&self, version: u64, now: Duration) -> Option<Arc<Backend>> {
-        let tasks = self.tasks.load();
-        let others =
-            tasks.versions.other_than(version).map(|backend| (backend, backend.candidate(now, false)));
-        others.min_by_key(|(_, it)| (it.is_ejected, it.active)).map(|(backend, _)| backend.clone())
+    /// Returns the tasks of all other versions, with the newest version and the least busy task first.
+    pub fn other_versions(&self, version: u64, now: Duration) -> Vec<Arc<Backend>> {
+        let mut others: Vec<_> = self.tasks.load().versions.other_than(version).cloned().collect();
+        // Cached, because the load changes during the sort.
+        others.sort_by_cached_key(|backend| {
+            let candidate = backend.candidate(now, false);
+            (candidate.is_ejected, Reverse(backend.version()), candidate.active)
+        });
+        others
     }
 
     /// Holds a request until the service has a task, and wakes an idle service meanwhile.

@@ -61,7 +61,7 @@ impl Versions {
         self.serving.values().find(|(pin, _)| pins.contains(pin)).map(|(_, tasks)| tasks)
     }
 
-    /// Returns the tasks of all other versions, those that serve first.
+    /// Returns the tasks of all other versions.
     pub fn other_than(&self, version: u64) -> impl Iterator<Item = &Arc<Backend>> {
         let serving = self.serving.values().flat_map(|(_, tasks)| &tasks.stable);
         serving.chain(&self.draining).filter(move |backend| backend.version() != version)

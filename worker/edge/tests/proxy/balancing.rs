@@ -264,3 +264,17 @@ async fn a_file_that_one_version_lacks_comes_from_the_other_unless_that_is_hidde
     let proxy = Proxy::with(Limits::default(), update(hidden), &[&new, &old]).await;
     assert_eq!(proxy.status(get("/only-2/app.js", &[])).await, 404);
 }
+
+#[tokio::test]
+async fn a_missing_file_is_found_although_tasks_of_earlier_updates_still_drain_or_have_stopped() {
+    let mut tasks: [Task; 4] = tasks();
+    tasks[..3].iter_mut().for_each(Task::listen);
+    let [new, others @ ..] = &tasks;
+    let update = with_service(wire::EdgeService { is_updating: true, ..service() }, new);
+    let mut proxy = Proxy::with(Limits::default(), update, &[]).await;
+    let draining = others.iter().map(|task| wire::EdgeBackend { draining: true, ..task.backend() });
+    proxy.daemon.list(draining.chain([new.backend()]).collect()).await;
+    for (path, status) in [("/only-2/app.js", 200), ("/only-3/app.js", 200), ("/only-4/app.js", 404)] {
+        assert_eq!(proxy.status(get(path, &[])).await, status, "{path}");
+    }
+}
