@@ -94,7 +94,7 @@ impl World {
                 self.tell_agent(host, Event::SessionUp);
                 self.heartbeat(host, connection);
             }
-            Message::Assignments(told) => self.take_assignments(host, connection, *told),
+            Message::Assignments(received) => self.take_assignments(host, connection, *received),
             Message::Ack { sequence } => self.tell_agent(host, Event::Acked { sequence }),
             Message::Register(_)
             | Message::Heartbeat
@@ -106,10 +106,10 @@ impl World {
     }
 
     /// What assignments tell of networks is taken first, as tasks may need them.
-    fn take_assignments(&mut self, host: HostNo, connection: ConnectionId, mut told: wire::Assignments) {
-        let of_networks = networks(&mut told);
-        if self.take_networks(host, told.full, told.sequence, of_networks) {
-            return self.tell_agent(host, Event::Assigned(tasks(told)));
+    fn take_assignments(&mut self, host: HostNo, connection: ConnectionId, mut received: wire::Assignments) {
+        let of_networks = networks(&mut received);
+        if self.take_networks(host, received.full, received.sequence, of_networks) {
+            return self.tell_agent(host, Event::Assigned(tasks(received)));
         }
         self.note_of(host, format_args!("has missed what networks are"));
         self.after(Duration::ZERO, Happening::Closed { connection, side: Side::Node });
@@ -162,25 +162,25 @@ impl World {
 }
 
 /// The tasks of assignments, as the worker's shell reads them.
-fn tasks(told: wire::Assignments) -> Assignments {
-    let put = told.put.into_iter().map(|task| Task::try_from(task).expect("managers send good tasks"));
-    let remove = told.remove.into_iter().map(|id| id.parse().expect("managers send good ids"));
+fn tasks(received: wire::Assignments) -> Assignments {
+    let put = received.put.into_iter().map(|task| Task::try_from(task).expect("managers send good tasks"));
+    let remove = received.remove.into_iter().map(|id| id.parse().expect("managers send good ids"));
     Assignments {
-        full: told.full,
-        sequence: told.sequence,
+        full: received.full,
+        sequence: received.sequence,
         put: put.collect(),
         remove: remove.collect(),
-        stops_unhealthy: told.stops_unhealthy,
+        stops_unhealthy: received.stops_unhealthy,
     }
 }
 
 /// What they tell of networks.
-fn networks(told: &mut wire::Assignments) -> TablesUpdate {
+fn networks(received: &mut wire::Assignments) -> TablesUpdate {
     let update = |wire: wire::NetworkUpdate| wire.try_into().expect("managers send good networks");
     let gone = |id: &String| id.parse().expect("managers send good ids");
     TablesUpdate {
-        full: told.full,
-        updates: std::mem::take(&mut told.networks).into_iter().map(update).collect(),
-        remove: told.remove_networks.iter().map(gone).collect(),
+        full: received.full,
+        updates: std::mem::take(&mut received.networks).into_iter().map(update).collect(),
+        remove: received.remove_networks.iter().map(gone).collect(),
     }
 }

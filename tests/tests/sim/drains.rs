@@ -62,8 +62,8 @@ fn when_the_leader_dies_while_a_stop_is_held_the_next_one_tells_it() -> Result<(
     assert_eq!(world.told_to_stop(web), 0);
     world.kill_leader();
     // One may have ended before the other's node has found the new leader.
-    let told_or_over = |world: &World| world.containers_of(web) <= 1 + world.told_to_stop(web);
-    world.wait_for("they are told in the end", PATIENCE + SOON, told_or_over)?;
+    let stopping_or_gone = |world: &World| world.containers_of(web) <= 1 + world.told_to_stop(web);
+    world.wait_for("the stops are sent eventually", PATIENCE + SOON, stopping_or_gone)?;
     world.wait_for("they end", A_WHILE, |world| world.containers_of(web) == 1)
 }
 

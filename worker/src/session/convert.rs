@@ -25,44 +25,44 @@ pub(super) fn report(report: &Report) -> AgentMessage {
 
 /// Assignments as they came: networks, secrets and configs, and the tasks that may need them.
 pub(super) fn assignments(
-    told: wire::Assignments,
+    received: wire::Assignments,
 ) -> Result<(TablesUpdate, payloads::SecretsUpdate, Assignments), WireError> {
     let task = |text: String| text.parse().map_err(|source| malformed("remove", source));
     let network = |text: String| text.parse().map_err(|source| malformed("remove_networks", source));
     let networks = TablesUpdate {
-        full: told.full,
-        updates: told.networks.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
-        remove: told.remove_networks.into_iter().map(network).collect::<Result<_, _>>()?,
+        full: received.full,
+        updates: received.networks.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+        remove: received.remove_networks.into_iter().map(network).collect::<Result<_, _>>()?,
     };
     let tasks = Assignments {
-        full: told.full,
-        sequence: told.sequence,
-        put: told.put.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
-        remove: told.remove.into_iter().map(task).collect::<Result<_, _>>()?,
-        stops_unhealthy: told.stops_unhealthy,
+        full: received.full,
+        sequence: received.sequence,
+        put: received.put.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+        remove: received.remove.into_iter().map(task).collect::<Result<_, _>>()?,
+        stops_unhealthy: received.stops_unhealthy,
     };
     let payloads = payloads::SecretsUpdate {
-        full: told.full,
-        put: told.payloads.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
-        remove: told.remove_payloads.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+        full: received.full,
+        put: received.payloads.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+        remove: received.remove_payloads.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
     };
     Ok((networks, payloads, tasks))
 }
 
 /// The managers, and what this node is to be.
-pub(super) fn managers(told: wire::ManagerList) -> Result<(Vec<ManagerPeer>, Role), WireError> {
-    let role = match wire::Role::try_from(told.role) {
+pub(super) fn managers(received: wire::ManagerList) -> Result<(Vec<ManagerPeer>, Role), WireError> {
+    let role = match wire::Role::try_from(received.role) {
         Ok(wire::Role::Manager) => Role::Manager,
         Ok(wire::Role::Worker) => Role::Worker,
         Ok(wire::Role::Unspecified) | Err(_) => {
-            return Err(WireError::UnknownNumber { field: "role", number: told.role });
+            return Err(WireError::UnknownNumber { field: "role", number: received.role });
         }
     };
     let peer = |peer: wire::ManagerPeer| {
         let node = peer.node_id.parse().map_err(|source| malformed("node_id", source))?;
         Ok(ManagerPeer { node, addr: peer.addr })
     };
-    Ok((told.managers.into_iter().map(peer).collect::<Result<_, _>>()?, role))
+    Ok((received.managers.into_iter().map(peer).collect::<Result<_, _>>()?, role))
 }
 
 fn malformed(field: &'static str, source: impl std::error::Error + Send + Sync + 'static) -> WireError {
@@ -82,7 +82,7 @@ mod tests {
         let task: Task = testing::sample(testing::task());
         let gone = TaskId::from_bits(9);
         let delivery = testing::sample(testing::payload_delivery());
-        let told = wire::Assignments {
+        let received = wire::Assignments {
             full: true,
             sequence: 4,
             put: vec![(&task).into()],
@@ -107,12 +107,13 @@ mod tests {
             put: vec![delivery],
             remove: vec![(PayloadId::from_bits(6), 7)],
         };
-        assert_eq!(assignments(told.clone()).unwrap(), (networks, payloads, tasks));
-        let damaged = wire::Assignments { payloads: vec![wire::PayloadDelivery::default()], ..told.clone() };
+        assert_eq!(assignments(received.clone()).unwrap(), (networks, payloads, tasks));
+        let damaged =
+            wire::Assignments { payloads: vec![wire::PayloadDelivery::default()], ..received.clone() };
         assert!(assignments(damaged).is_err());
-        let damaged = wire::Assignments { remove: vec!["x".into()], ..told.clone() };
+        let damaged = wire::Assignments { remove: vec!["x".into()], ..received.clone() };
         assert!(assignments(damaged).is_err());
-        let damaged = wire::Assignments { networks: vec![wire::NetworkUpdate::default()], ..told };
+        let damaged = wire::Assignments { networks: vec![wire::NetworkUpdate::default()], ..received };
         assert!(assignments(damaged).is_err());
     }
 

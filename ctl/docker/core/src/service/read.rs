@@ -11,11 +11,11 @@ use proto::{
 };
 use serde_json::{Value, json};
 
-/// Takes over from the present object each field that a client did not change, by comparing what it sent with what it was
-/// told: docker's JSON can't say everything.
+/// Takes over from the present object each field that a client did not change, by comparing what it sent with what the API
+/// reported: Docker's JSON cannot represent every field.
 macro_rules! keep {
-    ($sent:expr, $told:expr, $present:expr; $($field:ident)*) => {
-        $(if $sent.$field == $told.$field {
+    ($sent:expr, $reported:expr, $present:expr; $($field:ident)*) => {
+        $(if $sent.$field == $reported.$field {
             $sent.$field = $present.$field;
         })*
     };
@@ -76,27 +76,27 @@ pub(super) fn from_json(value: Value) -> Result<wire::ServiceSpec, Problems> {
 
 fn kept(
     mut sent: wire::ServiceSpec,
-    told: wire::ServiceSpec,
+    reported: wire::ServiceSpec,
     present: wire::ServiceSpec,
 ) -> wire::ServiceSpec {
     // Docker's JSON cannot mark a pause as explicit.
     if let (Some(sent), Some(present)) = (&mut sent.update, &present.update)
-        && told.update.as_ref() != Some(sent)
+        && reported.update.as_ref() != Some(sent)
     {
         sent.pause_is_explicit = present.pause_is_explicit && sent.failure_action == present.failure_action;
     }
-    keep!(sent, told, present; mode ports update rollback endpoint_mode job schedule min_available autoscale image_updates priority stays routes);
-    let (mut task, told, present) =
-        (sent.task.unwrap_or_default(), told.task.unwrap_or_default(), present.task.unwrap_or_default());
-    keep!(task, told, present;
+    keep!(sent, reported, present; mode ports update rollback endpoint_mode job schedule min_available autoscale image_updates priority stays routes);
+    let (mut task, reported, present) =
+        (sent.task.unwrap_or_default(), reported.task.unwrap_or_default(), present.task.unwrap_or_default());
+    keep!(task, reported, present;
         limits reservations restart constraints preferences max_replicas_per_node network log attachments generic
         platforms edge);
-    let (mut container, told, present) = (
+    let (mut container, reported, present) = (
         task.container.unwrap_or_default(),
-        told.container.unwrap_or_default(),
+        reported.container.unwrap_or_default(),
         present.container.unwrap_or_default(),
     );
-    keep!(container, told, present;
+    keep!(container, reported, present;
         mounts cap_add cap_drop stop_grace_period_ms hosts dns ulimits sysctls health startup readiness secrets configs
         confinement);
     task.container = Some(container);
