@@ -123,6 +123,9 @@ impl Jail {
         for (path, content) in &self.files {
             create_file(&inside(path), content)?;
         }
+        // A mount with a file open for writing cannot become read-only, and a child that another thread has forked keeps the files
+        // above until its exec. A second mount of the same tree has no writers.
+        mount(Some(ROOT), ROOT, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)?;
         chdir(ROOT)?;
         pivot_root(".", ".")?;
         umount2(".", MntFlags::MNT_DETACH)?;

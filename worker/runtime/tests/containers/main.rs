@@ -11,6 +11,7 @@ mod escapes;
 mod exec;
 mod generated_files;
 mod hooks;
+mod jail;
 mod left_files;
 mod life;
 mod links;
