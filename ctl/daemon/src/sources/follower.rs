@@ -134,11 +134,8 @@ impl Follower {
         };
         let head = &checkout.head;
         if runs::is_pending(&source) && !self.is_due(&source, &head.commit) {
-            let (stack, commit) = (repository.images_from.as_ref().map_or("", Name::as_str), &head.commit);
-            let reason = format!(
-                "waiting for stack {stack} to deploy commit {commit}: see 'shoal stack source {stack}'"
-            );
-            return self.record_failure(&source, reason, started_at.elapsed()).await;
+            self.schedule.failed(Instant::now(), started_at.elapsed());
+            return self.record(&source, runs::images_missing(&source, &head.commit, Clock::wall())).await;
         }
         if !self.is_due(&source, &head.commit) {
             return self.record_idle(&source, &head.known_hosts).await;
@@ -233,19 +230,19 @@ impl Follower {
 
     async fn record_idle(&mut self, source: &Source, known_hosts: &str) {
         self.schedule.succeeded();
-        let fetched = runs::fetched(source, known_hosts);
-        if fetched != *source {
-            self.commit(fetched).await;
-        }
+        self.record(source, runs::fetched(source, known_hosts)).await;
     }
 
     async fn record_failure(&mut self, source: &Source, reason: String, checkout_time: Duration) {
         if self.schedule.failed(Instant::now(), checkout_time) {
             warn!(stack = %self.stack, error = reason, "cannot fetch a stack's repository");
         }
-        let failed = runs::fetch_failed(source, reason, Clock::wall());
-        if failed != *source {
-            self.commit(failed).await;
+        self.record(source, runs::fetch_failed(source, reason, Clock::wall())).await;
+    }
+
+    async fn record(&self, old: &Source, new: Source) {
+        if new != *old {
+            self.commit(new).await;
         }
     }
 

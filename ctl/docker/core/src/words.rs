@@ -64,6 +64,7 @@ pub fn source_state(source: &wire::StackSource) -> String {
     let Some(git) = &source.git else { return String::new() };
     match git.runs.last() {
         _ if source.is_suspended => "following is suspended".to_owned(),
+        _ if git.awaits_images => format!("waiting for stack {}", git.images_from),
         _ if !git.fetch_error.is_empty() => "cannot fetch".to_owned(),
         Some(last) if last.state() == wire::stack_run::State::Running => {
             format!("deploying {}", short_commit(&last.commit))

@@ -43,8 +43,12 @@ fn problem(source: &StackSource, now_ms: i64) -> Option<Problem> {
     }
     if !git.fetch_error.is_empty() && now_ms - git.failing_since >= FETCH_GRACE_MS {
         let since = times::ago(git.failing_since, now_ms);
-        let reason =
-            format!("cannot fetch the repository (first failure {since}): {}", one_line(&git.fetch_error));
+        let cause = one_line(&git.fetch_error);
+        let reason = if git.awaits_images {
+            format!("its run (requested {since}) is {cause}")
+        } else {
+            format!("cannot fetch the repository (first failure {since}): {cause}")
+        };
         return Some(object.problem(Harm::Risk, reason, &inspect));
     }
     let run = git.runs.last().filter(|run| run.state() == State::Failed)?;

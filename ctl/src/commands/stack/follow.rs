@@ -33,6 +33,8 @@ pub enum RunError {
          follow' again with other options, such as --reset-host-keys for a server whose key was replaced"
     )]
     Fetch { stack: String, cause: String },
+    #[error("stack {stack} is not deployed yet, and its run starts by itself later: {cause}")]
+    AwaitsImages { stack: String, cause: String },
     #[error(
         "run {number} of stack {stack} failed{cause}\npush a fix, or retry with 'shoal stack sync {stack}'"
     )]
@@ -204,6 +206,9 @@ impl<'a> Waiter<'a> {
             }
             None if git.requested_run != number => Some(Err(RunError::Canceled { stack, number })),
             _ if git.fetch_error.is_empty() => None,
+            _ if git.awaits_images => {
+                Some(Err(RunError::AwaitsImages { stack, cause: git.fetch_error.clone() }))
+            }
             _ if self.key_deadline.is_some_and(|deadline| Instant::now() < deadline) => {
                 if !std::mem::replace(&mut self.has_asked_for_key, true) {
                     self.session.printer.note(&format!(

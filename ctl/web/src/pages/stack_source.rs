@@ -69,7 +69,9 @@ fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Html {
     ];
     let needs_key = !git.deploy_key.is_empty() && git.host_keys.is_empty();
     html! {
-        @if !git.fetch_error.is_empty() {
+        @if git.awaits_images {
+            (ui::notice(Tone::Warning, html! { p { (sentence(&git.fetch_error)) } }))
+        } @else if !git.fetch_error.is_empty() {
             (ui::notice(Tone::Warning, html! {
                 p {
                     @if needs_key { "Add the deploy key below to the repository, with read access. " } @else { "The repository cannot be fetched. " }

@@ -14,7 +14,7 @@ use crate::state::{
     records::sources::{FetchFailure, Run, RunOutput, RunRequest, RunState, Source, Sources, Trigger},
 };
 use proto::model::stack::UNCONFIRMED_EXIT_CODE;
-use proto::model::{Timestamp, TokenDigest};
+use proto::model::{Name, Timestamp, TokenDigest};
 
 const RUNS_MAX: usize = 10;
 
@@ -70,10 +70,23 @@ pub fn fetched(source: &Source, known_hosts: &str) -> Source {
 
 /// Records a failed fetch.
 pub fn fetch_failed(source: &Source, reason: String, now: Timestamp) -> Source {
+    delayed(source, FetchFailure { since: now, reason, awaits_images: false })
+}
+
+/// Records that the requested run of `commit` [waits for its images](awaits_images).
+pub fn images_missing(source: &Source, commit: &str, now: Timestamp) -> Source {
+    let stack = source.repository.as_ref().and_then(|it| it.images_from.as_ref()).map_or("", Name::as_str);
+    let reason =
+        format!("waiting for stack {stack} to deploy commit {commit}: see 'shoal stack source {stack}'");
+    delayed(source, FetchFailure { since: now, reason, awaits_images: true })
+}
+
+fn delayed(source: &Source, mut failure: FetchFailure) -> Source {
     let mut source = source.clone();
     if let Some(repository) = &mut source.repository {
-        let since = repository.fetch_failure.as_ref().map_or(now, |failure| failure.since);
-        repository.fetch_failure = Some(FetchFailure { since, reason });
+        let previous = repository.fetch_failure.take().filter(|it| it.awaits_images == failure.awaits_images);
+        failure.since = previous.map_or(failure.since, |it| it.since);
+        repository.fetch_failure = Some(failure);
     }
     source
 }

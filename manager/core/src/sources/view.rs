@@ -94,6 +94,7 @@ fn of_repository(
             .map(|it| format!("https://{}/hooks/{}", it.host, repository.webhook))
             .unwrap_or_default(),
         fetch_error: failure.map(|it| it.reason.clone()).unwrap_or_default(),
+        awaits_images: failure.is_some_and(|it| it.awaits_images),
         failing_since: failure.map_or(0, |it| it.since.0),
         requested_run: repository.request.map_or(0, |_| last.map_or(0, |run| run.number) + 1),
         runs: last.map(|run| of_run(state, stack, run, false)).into_iter().collect(),

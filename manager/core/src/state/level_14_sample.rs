@@ -126,7 +126,7 @@ pub(super) fn source() -> Source {
         user: Some(name("eve")),
         may_prune: true,
         request: Some(run(runs[0]).request),
-        fetch_failure: Some(FetchFailure { since: at, reason: "timeout".into() }),
+        fetch_failure: Some(FetchFailure { since: at, reason: "timeout".into(), awaits_images: false }),
         runs: runs.map(run).into(),
     };
     let operator = User {

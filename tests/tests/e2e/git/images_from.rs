@@ -44,8 +44,10 @@ fn production_gets_a_commit_only_after_staging_and_with_its_images() -> Result<(
     rejected(
         &cluster,
         "stack sync production",
-        &format!("waiting for stack staging to deploy commit {broken}"),
+        &format!("starts by itself later: waiting for stack staging to deploy commit {broken}"),
     )?;
+    let source = shoal(&cluster, "stack source production")?;
+    ensure!(source.contains("State:      waiting for stack staging\n"), "{source}");
     ensure!(image(&cluster, "production_web")? == first);
 
     let second = push("ENV VERSION=2")?;

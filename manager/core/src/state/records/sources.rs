@@ -109,6 +109,9 @@ pub struct FetchFailure {
     pub since: Timestamp,
     /// The cause of the last.
     pub reason: String,
+    /// Whether the last was fetched, but its run waits for [`Repository::images_from`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_images: bool,
 }
 
 /// One deployment of a commit.
