@@ -122,7 +122,9 @@ fn stop_replaced(
 ) {
     let (_, wanted) = slot_spec(service, slot.key);
     let is_current = |task: &Task| task.task_version == wanted;
-    let has_taken_over = |task: &&Task| runs(state, task) && !must_leave(state, task);
+    // If all have to leave and none is current, one of them is enough until a successor finds a node.
+    let is_stranded = || slot.live().all(|task| !is_current(task) && must_leave(state, task));
+    let has_taken_over = |task: &&Task| runs(state, task) && (!must_leave(state, task) || is_stranded());
     let heirs = slot.live().filter(has_taken_over);
     // During canary steps, a version that was superseded before it had passed gives way to the one that has.
     let is_stable = |task: &Task| runs_beside(service).is_some_and(|it| it.task_version == task.task_version);
@@ -240,5 +242,22 @@ mod tests {
             (wish(&harness, web, "app:1"), wish(&harness, web, "app:2")),
             (DesiredState::Shutdown, DesiredState::Running)
         );
+    }
+
+    #[test]
+    fn a_slot_keeps_one_of_two_outdated_tasks_that_both_have_to_leave() {
+        let mut harness = TestHarness::new();
+        let only = harness.add(node(1).label("disk", "ssd"));
+        let spec = service("web").replicas(2).order(RolloutOrder::StartFirst).parallelism(0);
+        let web = harness.create(spec.constraint("node.labels.disk==ssd"));
+        harness.settle();
+        harness.update_image(web, "app:2");
+        harness.pass();
+        while harness.agents_obey() {}
+        harness.edit_node(only, |node| node.spec.labels.clear());
+        harness
+            .update(web, |spec| (spec.task.container.image, spec.update.parallelism) = ("app:3".into(), 1));
+        harness.settle();
+        assert_eq!(harness.live(web).iter().filter(|task| runs(&harness.state, task)).count(), 2);
     }
 }
