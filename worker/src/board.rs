@@ -1,7 +1,10 @@
 //! The agent's view of its tasks, published for the other parts of the daemon.
 
 use crate::log_archive::LogArchive;
-use proto::model::{Task, TaskId, TaskState, TaskStatus};
+use proto::{
+    container_id::task_id,
+    model::{ServiceSpec, SlotKey, Task, TaskId, TaskState, TaskStatus},
+};
 use std::{
     collections::BTreeMap,
     path::PathBuf,
@@ -12,6 +15,7 @@ use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 use worker_core::{
     agent::Agent,
+    container_reference::may_refer_to,
     own_task::{is_active, run_number},
 };
 use worker_runtime::ContainerDir;
@@ -31,6 +35,8 @@ pub struct Board {
 #[derive(Debug, Default)]
 struct Tasks {
     states: BTreeMap<TaskId, TaskState>,
+    /// The parts of each task's name.
+    names: BTreeMap<TaskId, (SlotKey, Arc<ServiceSpec>)>,
     standalone: BTreeMap<TaskId, Standalone>,
 }
 
@@ -141,6 +147,19 @@ impl Board {
         self.read(|tasks| tasks.states.keys().copied().collect())
     }
 
+    /// Returns the tasks that a name, an ID or a prefix of one may refer to.
+    pub(crate) fn candidates(&self, reference: &str) -> Vec<TaskId> {
+        let reference = reference.strip_prefix('/').unwrap_or(reference);
+        self.read(|tasks| {
+            if let Some(id) = task_id(reference).parse().ok().filter(|id| tasks.names.contains_key(id)) {
+                return vec![id];
+            }
+            let matching =
+                tasks.names.iter().filter(|(id, (slot, spec))| may_refer_to(reference, **id, *slot, spec));
+            matching.map(|(id, _)| *id).collect()
+        })
+    }
+
     /// Returns the task of a standalone container.
     pub(crate) fn own_task(&self, id: TaskId) -> Option<Task> {
         self.read(|tasks| tasks.standalone.get(&id).map(|entry| entry.task.clone()))
@@ -163,6 +182,8 @@ impl Board {
     pub(crate) fn show(&self, agent: &Agent) {
         let mut tasks = self.tasks.write().unwrap_or_else(PoisonError::into_inner);
         tasks.states = agent.tasks().map(|(id, _, status)| (id, status.state)).collect();
+        let all = agent.tasks().filter_map(|(id, ..)| agent.task(id));
+        tasks.names = all.map(|task| (task.id, (task.slot, task.spec.clone()))).collect();
         tasks.standalone.retain(|id, _| agent.task(*id).is_some());
         for task in agent.own_tasks() {
             tasks.standalone.entry(task.id).or_insert_with(|| Standalone::new(task)).update(task);

@@ -48,7 +48,9 @@ pub struct Conversation {
 
 /// Returns the containers of this node, and its tasks that have none.
 pub async fn own(backend: &Backend) -> Result<Vec<KnownContainer>, ApiError> {
-    Ok(KnownContainer::all(backend.node().list_containers(ListContainersRequest {}).await?.into_inner()))
+    Ok(KnownContainer::all(
+        backend.node().list_containers(ListContainersRequest::default()).await?.into_inner(),
+    ))
 }
 
 /// Measures containers of this node, and returns the sizes by ID.
@@ -66,7 +68,8 @@ pub async fn measure(
 
 /// Finds a container by its name, its ID or a unique prefix. A manager also finds those of services on other nodes.
 pub async fn find_container(backend: &Backend, name: &str) -> Result<ResolvedContainer, ApiError> {
-    match resolve(&own(backend).await?, name) {
+    let listed = backend.node().list_containers(ListContainersRequest { container: name.to_owned() }).await?;
+    match resolve(&KnownContainer::all(listed.into_inner()), name) {
         Ok(known) => return Ok(ResolvedContainer { known: known.clone(), is_here: true }),
         // `docker inspect` tries the other object types only after a 404.
         Err(error @ LookupError::Ambiguous(_)) => {

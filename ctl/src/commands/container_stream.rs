@@ -59,7 +59,7 @@ pub async fn open(client: &Client, target: &str, action: Action) -> Result<Conta
     };
     // The managers know nothing of a container that was run on this node by itself.
     if matches!(refused.code(), Code::FailedPrecondition | Code::Unavailable | Code::NotFound)
-        && let Ok(own) = client.node().list_containers(ListContainersRequest {}).await
+        && let Ok(own) = client.node().list_containers(ListContainersRequest::default()).await
         && let own = own.into_inner().containers.into_iter().filter_map(|own| own.task).collect::<Vec<_>>()
         && let Some(task) = names::find_or_first(&own, target)
     {

@@ -147,6 +147,7 @@ pub async fn one(client: &Client, name: &str) -> Result<Task, CliError> {
 }
 
 async fn own(client: &Client) -> Result<Vec<Task>, CliError> {
-    let own = client.node().list_containers(ListContainersRequest {}).await.map_err(CliError::node)?;
+    let own =
+        client.node().list_containers(ListContainersRequest::default()).await.map_err(CliError::node)?;
     Ok(own.into_inner().containers.into_iter().filter_map(|own| own.task).collect())
 }

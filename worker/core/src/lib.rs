@@ -42,6 +42,7 @@ pub mod backoff;
 pub mod cdi;
 pub mod connections;
 pub mod container_defaults;
+pub mod container_reference;
 pub mod delivery;
 pub mod disk;
 pub mod dns;

@@ -67,16 +67,14 @@ impl Described<'_> {
         })
     }
 
-    /// Returns the details. `tasks` provides the names of linked containers.
-    pub(super) fn details(&self, program: Option<&ContainerProgram>, tasks: &[Task]) -> ContainerDetails {
+    pub(super) fn details(&self, program: Option<&ContainerProgram>) -> ContainerDetails {
         let Self { node, task, own, image } = *self;
         let first_run = Lifecycle::default();
         let lifecycle = own.map_or(&first_run, |own| &own.lifecycle);
         let (last, exit, state) = (lifecycle.last_run(task), lifecycle.exit(task), self.state(lifecycle));
         let is_running = matches!(state, ContainerState::Running | ContainerState::Paused);
         let started_at = task.status.running_at.or(last.map(|last| last.started_at));
-        let name_of =
-            |id: TaskId| tasks.iter().find(|task| task.id == id).map(|task| task.spec.name.to_string());
+        let name_of = |id: TaskId| Some(node.ledger.task(id).ok()??.spec.name.to_string());
         let files = node
             .files
             .paths(own.and_then(|own| own.options.network_container).unwrap_or(task.network_holder()));

@@ -68,7 +68,8 @@ impl Containers {
     pub async fn files(&self, name: &str) -> Result<ContainerFiles, ContainerFilesError> {
         let (node, board, name) = (self.0.node.clone(), self.0.board.clone(), name.to_owned());
         blocking(move || -> Result<ContainerFiles, ContainerFilesError> {
-            let mut task = find(&node.ledger.tasks().map_err(other)?, &name)?.clone();
+            let tasks = board.candidates(&name).into_iter().filter_map(|id| node.ledger.task(id).transpose());
+            let mut task = find(&tasks.collect::<Result<Vec<_>, _>>().map_err(other)?, &name)?.clone();
             if task.spec.task.edge {
                 return Err(ContainerFilesError::Proxy(task.id));
             }
@@ -90,20 +91,19 @@ impl Containers {
         &self,
         ids: Vec<String>,
     ) -> Result<BTreeMap<TaskId, u64>, ContainerFilesError> {
-        let node = self.0.node.clone();
+        let (node, board) = (self.0.node.clone(), &self.0.board);
+        let known = ids.iter().filter_map(|id| id.parse().ok()).filter(|id| board.state(*id).is_some());
+        let ids = if ids.is_empty() { board.ids() } else { known.collect() };
         blocking(move || -> Result<BTreeMap<TaskId, u64>, ContainerFilesError> {
             let mut sizes = BTreeMap::new();
-            for task in node.ledger.tasks().map_err(other)? {
-                if !ids.is_empty() && !ids.contains(&task.id.to_string()) {
-                    continue;
-                }
-                let upper = node.runtime.dir(task.id).upper();
+            for id in ids {
+                let upper = node.runtime.dir(id).upper();
                 let size = match worker_files::content_size(&upper) {
                     // It is being removed.
                     Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
                     size => size.map_err(other)?,
                 };
-                sizes.insert(task.id, size.saturating_sub(mtab_size(&upper).unwrap_or(0)));
+                sizes.insert(id, size.saturating_sub(mtab_size(&upper).unwrap_or(0)));
             }
             Ok(sizes)
         })

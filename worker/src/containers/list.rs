@@ -1,11 +1,11 @@
-//! Lists the containers of the node. Every Docker request does this, so it contacts no shim.
+//! Describes the containers of the node. Every Docker request does this, so it contacts no shim.
 
 use super::{Containers, details::Described};
-use crate::ledger::{LedgerError, OwnTask};
+use crate::ledger::{Ledger, LedgerError, OwnTask};
 use proto::{
     blocking,
     convert::address_in_words,
-    model::{NetworkAddress, NetworkInfo, Task},
+    model::{NetworkAddress, NetworkInfo, Task, TaskId},
     wire::{self, ContainerStdin, ListContainersResponse, LocalContainer},
 };
 use std::{collections::BTreeMap, sync::Arc};
@@ -13,25 +13,30 @@ use worker_core::own_task::{is_active, is_own};
 use worker_runtime::Stdin;
 
 impl Containers {
-    /// Returns the node's tasks with their last recorded status, their programs and their details.
-    pub async fn list(&self) -> Result<ListContainersResponse, LedgerError> {
+    /// Returns the node's tasks with their last recorded status, their programs and their details. A `reference` that is not
+    /// empty limits them to those that it may refer to.
+    pub async fn list(&self, reference: &str) -> Result<ListContainersResponse, LedgerError> {
         let node = self.0.node.clone();
         let networks: Vec<NetworkInfo> = node.networks.infos();
         let network_names =
             networks.iter().map(|network| (network.id.to_string(), network.name.to_string())).collect();
         let mut images = BTreeMap::new();
-        for id in self.0.board.ids() {
+        let selected = (!reference.is_empty()).then(|| self.0.board.candidates(reference));
+        for id in selected.clone().unwrap_or_else(|| self.0.board.ids()) {
             images.extend(node.image_cache.get(&node.images, id).await.map(|image| (id, image)));
         }
         let list = move || -> Result<Vec<LocalContainer>, LedgerError> {
-            let (tasks, own) = (node.ledger.tasks()?, node.ledger.own()?);
+            let (tasks, own) = match selected {
+                Some(ids) => read(&node.ledger, &ids)?,
+                None => (node.ledger.tasks()?, node.ledger.own()?),
+            };
             let describe = |task: &Task| {
                 let (own, image) = (own.get(&task.id), images.get(&task.id).map(Arc::as_ref));
                 let described = Described { node: &node, task, own, image };
                 let program = described.program();
                 LocalContainer {
                     task: Some(wire_task(task, own, &networks)),
-                    details: Some(described.details(program.as_ref(), &tasks)),
+                    details: Some(described.details(program.as_ref())),
                     program,
                     remove_when_ended: own.is_some_and(|own| own.remove_when_ended),
                     stdin: stdin(task, own).into(),
@@ -46,6 +51,16 @@ impl Containers {
         };
         Ok(ListContainersResponse { containers: blocking(list).await?, network_names })
     }
+}
+
+/// Reads some tasks, and the rows of the standalone ones among them.
+fn read(ledger: &Ledger, ids: &[TaskId]) -> Result<(Vec<Task>, BTreeMap<TaskId, OwnTask>), LedgerError> {
+    let (mut tasks, mut own) = (Vec::new(), BTreeMap::new());
+    for &id in ids {
+        tasks.extend(ledger.task(id)?);
+        own.extend(ledger.own_task(id)?.map(|row| (id, row)));
+    }
+    Ok((tasks, own))
 }
 
 fn wire_task(task: &Task, own: Option<&OwnTask>, networks: &[NetworkInfo]) -> wire::Task {

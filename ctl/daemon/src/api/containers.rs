@@ -20,10 +20,16 @@ use worker::Containers;
 /// What comes from a container.
 pub type Outputs = Pin<Box<dyn Stream<Item = Result<ContainerOutput, Status>> + Send>>;
 
-/// Lists the node's containers.
-pub async fn list(node: &Node) -> Result<ListContainersResponse, Status> {
+/// Lists the node's containers that `reference` may refer to, or all if it is empty.
+pub async fn list(node: &Node, reference: &str) -> Result<ListContainersResponse, Status> {
     let Some(containers) = of(node).await? else { return Ok(ListContainersResponse::default()) };
-    containers.list().await.map_err(|error| Status::internal(full_chain(&error)))
+    containers.list(reference).await.map_err(|error| Status::internal(full_chain(&error)))
+}
+
+/// Removes the layers of ended service tasks, and returns the bytes freed.
+pub async fn prune_layers(node: &Node) -> Result<u64, Status> {
+    let Some(containers) = of(node).await? else { return Ok(0) };
+    containers.prune_layers().await.map_err(|error| Status::internal(full_chain(&error)))
 }
 
 /// Begins to do something with a container. No manager hears of it, so it is the node that writes down who did it.

@@ -61,9 +61,9 @@ impl node_local_server::NodeLocal for LocalService {
 
     async fn list_containers(
         &self,
-        _: Request<ListContainersRequest>,
+        request: Request<ListContainersRequest>,
     ) -> Result<Response<ListContainersResponse>, Status> {
-        containers::list(&self.node).await.map(Response::new)
+        containers::list(&self.node, &request.into_inner().container).await.map(Response::new)
     }
 
     async fn open_container(

@@ -70,7 +70,7 @@ const CPU_PERIOD: f64 = 1e5;
 
 /// Adds the container counts, and the usage of running containers. One that exits meanwhile is omitted.
 pub async fn collect(metrics: &mut Metrics, containers: &Containers) {
-    let listed = match containers.list().await {
+    let listed = match containers.list("").await {
         Ok(listed) => listed.containers,
         Err(error) => return debug!(%error, "cannot collect container metrics"),
     };

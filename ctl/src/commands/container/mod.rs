@@ -16,7 +16,8 @@ use tonic::Status;
 
 /// Lists the standalone containers and the service tasks of this node.
 pub(super) async fn all(client: &Client) -> Result<Vec<KnownContainer>, CliError> {
-    let listed = client.node().list_containers(ListContainersRequest {}).await.map_err(CliError::node)?;
+    let listed =
+        client.node().list_containers(ListContainersRequest::default()).await.map_err(CliError::node)?;
     Ok(KnownContainer::all(listed.into_inner()))
 }
 

@@ -26,7 +26,7 @@ pub async fn network(client: &Client, name: &str, target: &str) -> Result<Networ
 /// The id of the container that people run on this node under a name or id, if there is one.
 pub async fn own_container(client: &Client, name: &str) -> Option<String> {
     // A daemon that does not tell has none for whoever asks.
-    let listed = client.node().list_containers(ListContainersRequest {}).await.ok()?.into_inner();
+    let listed = client.node().list_containers(ListContainersRequest::default()).await.ok()?.into_inner();
     let tasks: Vec<Task> = listed.containers.into_iter().filter_map(|container| container.task).collect();
     names::find(&tasks, name).filter(|task| names::is_own(task)).map(|task| task.id.clone())
 }

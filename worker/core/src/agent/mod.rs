@@ -25,7 +25,7 @@ mod reports;
 mod restarts;
 mod task_machine;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod work;
 mod writers;
 

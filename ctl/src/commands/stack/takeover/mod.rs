@@ -282,7 +282,8 @@ async fn replace_always(
 }
 
 async fn local_containers(client: &Client) -> Result<Vec<LocalContainer>, CliError> {
-    let listed = client.node().list_containers(ListContainersRequest {}).await.map_err(CliError::node)?;
+    let listed =
+        client.node().list_containers(ListContainersRequest::default()).await.map_err(CliError::node)?;
     Ok(listed.into_inner().containers)
 }
 

@@ -22,7 +22,7 @@ pub(super) fn id(number: u8) -> TaskId {
 }
 
 /// A task as the managers send it: assigned, with two seconds to end when it is stopped.
-pub(super) fn task(number: u8, desired: DesiredState) -> Task {
+pub(crate) fn task(number: u8, desired: DesiredState) -> Task {
     let container = ContainerSpec {
         image: "busybox".into(),
         stop_grace_period: Some(Duration::from_secs(2)),
