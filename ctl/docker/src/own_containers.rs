@@ -296,7 +296,7 @@ async fn remove_link(backend: &Backend, name: &str) -> Result<ApiResponse, ApiEr
     Ok(no_content())
 }
 
-/// Removes the stopped standalone containers that match.
+/// Removes the stopped standalone containers that match, and without filters the layers of ended service tasks.
 pub async fn prune(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(prune::FILTERS)?;
     let stopped = prune::candidates(own(backend).await?, &filters, now_ms())?;
@@ -313,6 +313,10 @@ pub async fn prune(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErro
             Err(status) if matches!(status.code(), Code::FailedPrecondition | Code::NotFound) => {}
             Err(status) => return Err(status.into()),
         }
+    }
+    if filters.is_empty() {
+        let pruned = backend.engine().prune_task_layers(proto::wire::PruneTaskLayersRequest {}).await?;
+        space_reclaimed += pruned.into_inner().freed_bytes;
     }
     (backend.pruned)("container", space_reclaimed);
     let containers_deleted = Some(deleted).filter(|ids| !ids.is_empty());

@@ -75,6 +75,13 @@ impl NodeEngine for Daemon {
         Ok(Response::new(MeasureContainersResponse { sizes }))
     }
 
+    async fn prune_task_layers(
+        &self,
+        _: Request<PruneTaskLayersRequest>,
+    ) -> RpcResult<PruneTaskLayersResponse> {
+        Ok(Response::new(PruneTaskLayersResponse::default()))
+    }
+
     async fn create_local_network(
         &self,
         request: Request<CreateLocalNetworkRequest>,

@@ -203,3 +203,20 @@ fn local_objects_are_served_without_quorum() -> Result<()> {
     cluster.on(cluster.node("m2").start())?;
     cluster.finish()
 }
+
+#[test]
+fn a_prune_removes_the_layers_of_ended_tasks_and_keeps_their_logs() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    let fill = "head -c 3000000 /dev/zero >/cache; echo filled; exec sleep 1000000";
+    cluster.shoal(&["service", "create", "-q", "--name", "web", "test:1", "sh", "-c", fill])?;
+    crate::routes::await_output(&cluster, "service logs --raw web", &["filled"])?;
+    crate::routes::shoal(&cluster, "service update -q --force web")?;
+    crate::routes::await_output(&cluster, "service logs --raw web", &["filled\nfilled"])?;
+    let pruned = crate::routes::shoal(&cluster, "system prune -f")?;
+    ensure!(pruned.contains("Total reclaimed space: 3."), "{pruned}");
+    crate::routes::await_output(&cluster, "service logs --raw web", &["filled\nfilled"])?;
+    crate::routes::shoal(&cluster, "exec web ls /cache")?;
+    crate::routes::shoal(&cluster, "service rm web")?;
+    cluster.finish()
+}

@@ -47,6 +47,7 @@ pub mod delivery;
 pub mod disk;
 pub mod dns;
 pub mod edge;
+pub mod ended_layers;
 pub mod etc_files;
 pub mod growth;
 pub mod health;

@@ -5,6 +5,7 @@ mod archive;
 mod attach;
 mod backup_command;
 mod details;
+mod ended_layers;
 mod files;
 mod forward;
 mod list;
@@ -18,6 +19,7 @@ mod usage;
 mod volume;
 mod volume_steps;
 
+pub(crate) use ended_layers::prune_layers;
 pub(crate) use volume::expire_retired;
 
 pub use files::{ContainerFiles, ContainerFilesError};

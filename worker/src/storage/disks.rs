@@ -5,6 +5,7 @@
 
 use crate::{
     config::{CacheReclaimer, WorkerConfig},
+    ledger::LedgerError,
     log_archive::LogArchive,
 };
 use nix::sys::statvfs::statvfs;
@@ -36,6 +37,9 @@ const PAUSE: Duration = Duration::from_secs(60);
 /// The most images that managers are told by name.
 const NAMES_MAX: usize = 10;
 
+/// Removes the layers of ended tasks, and returns the bytes freed. Blocking.
+pub(crate) type LayerPruner = Arc<dyn Fn() -> Result<u64, LedgerError> + Send + Sync>;
+
 /// Watches the disks of the node's tasks and images.
 pub(crate) struct Disks {
     marks: DiskMarks,
@@ -66,13 +70,20 @@ impl Disks {
         Some(self.condition.borrow().pressure.clone()).filter(|pressure| !pressure.is_empty())
     }
 
-    /// Frees disk space whenever it is low: first the build cache, then archived logs, then unused images. Never returns.
-    pub(crate) async fn watch(self: Arc<Self>, build_cache: Option<CacheReclaimer>, logs: Arc<LogArchive>) {
+    /// Frees disk space whenever it is low: first the build cache, then the layers of ended tasks, archived logs and unused
+    /// images. Never returns.
+    pub(crate) async fn watch(
+        self: Arc<Self>,
+        build_cache: Option<CacheReclaimer>,
+        logs: Arc<LogArchive>,
+        layers: LayerPruner,
+    ) {
         let mut rests_until = Instant::now();
         loop {
             if let Some(reclaim) = &build_cache {
                 self.reclaim_build_cache(reclaim).await;
             }
+            self.reclaim_layers(layers.clone()).await;
             self.reclaim_logs(logs.clone()).await;
             if Instant::now() >= rests_until && !self.make_room().await {
                 rests_until = Instant::now() + PAUSE;
@@ -116,6 +127,17 @@ impl Disks {
         let freed = if wanted > 0 { reclaim(wanted).await } else { 0 };
         if freed > 0 {
             info!(freed, wanted, "disk space low; pruned the build cache");
+        }
+    }
+
+    /// Removes the layers of ended tasks if the disk of the data directory is too full.
+    async fn reclaim_layers(&self, prune: LayerPruner) {
+        let ([data_dir, _], marks) = (self.folders.clone(), self.marks);
+        let is_low = move || look_at(&data_dir).is_some_and(|disk| disk::to_collect(disk, marks) > 0);
+        match blocking(move || if is_low() { prune() } else { Ok(0) }).await {
+            Ok(0) => {}
+            Ok(freed) => info!(freed, "disk space low; removed the layers of ended tasks"),
+            Err(error) => debug!(error = %Chain(&error), "cannot list the ended tasks"),
         }
     }
 

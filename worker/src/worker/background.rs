@@ -37,7 +37,7 @@ pub(super) fn spawn(
     tasks.spawn(node.clone(), move |node| serve_proxies(node, builtin));
     tasks.spawn_graceful(node.log_archive.clone(), |archive, stop| archive.maintain(stop));
     tasks.spawn(node.clone(), crate::containers::expire_retired);
-    tasks.spawn(node.clone(), move |node| node.disks.clone().watch(build_cache, node.log_archive.clone()));
+    tasks.spawn(node.clone(), move |node| watch_disks(node, build_cache));
     tasks.spawn(node.devices.clone(), |devices| devices.watch());
     tasks.spawn(node.volumes.plugins().clone(), |plugins| async move { plugins.watch().await });
     tasks.spawn(plugins.clone(), |plugins| async move { plugins.keep().await });
@@ -85,7 +85,12 @@ async fn detect_peer_failures(id: NodeId, node: Arc<Node>) {
     failover::run(id, &node.network, &node.networks).await;
 }
 
-async fn serve_dns(node: Arc<Node>) {
+async fn watch_disks(node: Arc<Node>, build_cache: Option<CacheReclaimer>) {
+    let (disks, logs) = (node.disks.clone(), node.log_archive.clone());
+    disks.watch(build_cache, logs, Arc::new(move || crate::containers::prune_layers(&node))).await;
+}
+
+pub(super) async fn serve_dns(node: Arc<Node>) {
     let (servers, networks) = (&node.name_servers, &node.networks);
     tokio::join!(servers.follow(networks), servers.follow_host(), servers.retry(networks));
 }

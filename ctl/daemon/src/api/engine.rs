@@ -92,6 +92,14 @@ impl NodeEngine for LocalService {
         volumes::measure(&self.node, request.into_inner()).await.map(Response::new)
     }
 
+    async fn prune_task_layers(
+        &self,
+        _: Request<wire::PruneTaskLayersRequest>,
+    ) -> Result<Response<wire::PruneTaskLayersResponse>, Status> {
+        let freed_bytes = super::containers::prune_layers(&self.node).await?;
+        Ok(Response::new(wire::PruneTaskLayersResponse { freed_bytes }))
+    }
+
     async fn create_local_network(
         &self,
         request: Request<wire::CreateLocalNetworkRequest>,

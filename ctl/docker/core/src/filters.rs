@@ -136,6 +136,11 @@ impl Filters {
     pub fn values(&self, key: &str) -> &[String] {
         self.0.get(key).map_or(&[], Vec::as_slice)
     }
+
+    /// Returns whether no filter is set.
+    pub fn is_empty(&self) -> bool {
+        self.0.values().all(Vec::is_empty)
+    }
 }
 
 /// Whether a volume or a network has all `required` labels and none of the `protected`. Each is `NAME` or `NAME=VALUE`.

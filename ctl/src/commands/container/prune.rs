@@ -13,7 +13,7 @@ use docker_core::{
     container::prune::{FILTERS, candidates},
     filters::Filters,
 };
-use proto::wire::RemoveContainerRequest;
+use proto::wire::{PruneTaskLayersRequest, RemoveContainerRequest};
 use tonic::Code;
 
 /// Removes stopped standalone containers.
@@ -31,7 +31,8 @@ pub async fn run(session: &Session, args: PruneArgs) -> Result<(), CliError> {
     refusals.finish()
 }
 
-/// Removes the stopped containers that match, prints their IDs, and returns the bytes freed.
+/// Removes the stopped containers that match, prints their IDs, and returns the bytes freed. Without filters, it also
+/// removes the layers of ended service tasks.
 pub(in crate::commands) async fn remove_stopped(
     session: &Session,
     client: &Client,
@@ -55,6 +56,10 @@ pub(in crate::commands) async fn remove_stopped(
                 }
             }
         }
+    }
+    if filters.is_empty() {
+        let pruned = client.engine().prune_task_layers(PruneTaskLayersRequest {}).await;
+        freed_bytes += pruned.map_err(CliError::node)?.into_inner().freed_bytes;
     }
     if heading.is_none() {
         session.printer.line("")?;

@@ -38,6 +38,19 @@ impl Runtime {
         }))
     }
 
+    /// Empties the writable layer of a container that has stopped, and returns the bytes freed.
+    pub fn clear_layer(&self, task: TaskId) -> Result<u64, LeftFilesError> {
+        let dir = self.dir(task);
+        let is_empty = !dir.upper().read_dir().is_ok_and(|mut entries| entries.next().is_some());
+        if is_empty {
+            return Ok(0);
+        }
+        let Some(_lock) = lock_stopped(&dir)? else { return Ok(0) };
+        let bytes = worker_files::disk_usage(&dir.upper()).map_err(LeftFilesError::Layer)?;
+        dir.clear_writable_layer().map_err(LeftFilesError::Layer)?;
+        Ok(bytes)
+    }
+
     /// Reads the root of a container in any state, without its mounts. Returns `None` if there is no such container.
     pub fn view_root<T: Send>(
         &self,
