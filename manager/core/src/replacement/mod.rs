@@ -30,6 +30,7 @@ use proto::model::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 /// What it says then.
@@ -71,6 +72,29 @@ pub fn make_room(
     let replacement = successor.replaces.filter(|replacement| !replacement.in_vain)?;
     let lost = state.node(replacement.manager).filter(|lost| view.is_missed(lost))?;
     view.let_go(lost, successor)
+}
+
+/// Demotes the unreachable manager at whose address the leader has just reached a newcomer. Its vote would never be cast again.
+pub fn demote_predecessor(
+    state: &State,
+    newcomer: NodeId,
+    addr: &str,
+    reachable: &BTreeSet<NodeId>,
+    now: Timestamp,
+) -> Result<Option<Transaction>, membership::MembershipError> {
+    let is_replaced = |node: &&Arc<Node>| {
+        node.id != newcomer
+            && node.spec.role == Role::Manager
+            && node.manager.as_ref().is_some_and(|it| it.addr == addr)
+            && !reachable.contains(&node.id)
+    };
+    let Some(old) = state.managers().find(is_replaced) else { return Ok(None) };
+    let reachable = reachable.iter().copied().chain([newcomer]).collect();
+    membership::check_demotion(state, old, &reachable)?;
+    let message = format!("demoted, because node {newcomer} joined as a manager at its address");
+    let changed = Node { status: NodeStatus { message, ..old.status.clone() }, ..Node::clone(old) };
+    let spec = NodeSpec { role: Role::Worker, ..old.spec.clone() };
+    Ok(node::update(state, &changed, old.version, spec, &reachable, now).ok())
 }
 
 /// What is decided from.

@@ -274,3 +274,18 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_manager_that_joins_at_the_address_of_an_unreachable_one_replaces_it() {
+    let (mut harness, ids) = harness(4, 0, 0);
+    let addr = "198.51.100.3:2377";
+    harness.edit_node(ids[2], |node| node.manager.as_mut().unwrap().addr = addr.into());
+    harness.edit_node(ids[3], |node| node.manager = None);
+    let demotion = |reachable: &[NodeId]| {
+        demote_predecessor(&harness.state, ids[3], addr, &reachable.iter().copied().collect(), harness.now)
+    };
+    assert_eq!(demotion(&ids[..3]), Ok(None), "it has moved to another address");
+    let transaction = demotion(&ids[..2]).unwrap().unwrap();
+    harness.apply(&transaction);
+    assert_eq!(managers(&harness), [1, 2, 4]);
+}

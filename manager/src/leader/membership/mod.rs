@@ -153,6 +153,11 @@ impl Membership {
             Ok(replacement::make_room(state, node, self.clock.now(), &liveness))
         })
         .await?;
+        self.note(|state| {
+            let reachable = self.leadership.reachable(state);
+            Ok(replacement::demote_predecessor(state, node, addr, &reachable, self.clock.now())?)
+        })
+        .await?;
         // First, or votes that nobody casts any more would count beside the new one. What fails is tried again by the leader.
         let _ = self.let_leavers_go().await;
         self.change(self.raft.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([id])), false))

@@ -43,3 +43,29 @@ fn ended(mut command: std::process::Child) -> Result<String> {
     command.kill()?;
     Ok(String::from_utf8(command.wait_with_output()?.stdout)?)
 }
+
+#[test]
+fn a_reinstalled_manager_replaces_its_old_member() -> Result<()> {
+    let cluster = TestCluster::start(3, 0)?;
+    let node = cluster.node("m3");
+    cluster.on(node.power_off())?;
+    become_so(
+        &cluster,
+        "m1",
+        &[("m1", "Ready Reachable"), ("m2", "Ready Reachable"), ("m3", "Down Unreachable")],
+    )?;
+    let old = cluster.shoal(&["node", "inspect", "--format", "{{.ID}}", "m3"])?;
+    std::fs::remove_dir_all(node.data_dir())?;
+    cluster.on(node.start())?;
+    crate::shop::forget_neighbors(&cluster)?;
+    cluster.join("m3", "m1", "manager")?;
+    cluster.shoal(&["node", "rm", old.trim()])?;
+
+    cluster.on(cluster.node("m2").kill())?;
+    cluster.wait_until("two of three have a quorum", tests::cluster::SOON, || {
+        cluster.shoal(&["network", "create", "agreed"])?;
+        Ok(true)
+    })?;
+    cluster.on(cluster.node("m2").start())?;
+    cluster.finish()
+}
