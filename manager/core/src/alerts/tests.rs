@@ -100,6 +100,16 @@ fn failed_job(run: usize) -> Incident {
     Incident { occurrence: run.to_string(), ..incident("job/shop_report", &[]) }
 }
 
+#[test]
+fn a_critical_incident_fires_after_30_seconds() {
+    let mut cluster = Cluster::new();
+    let incidents = [Incident { is_critical: true, ..web() }];
+    cluster.run(30, &incidents);
+    assert_eq!(cluster.messages("ops"), NOTHING);
+    cluster.run(15, &incidents);
+    assert_eq!(cluster.messages("ops").len(), 1);
+}
+
 fn shop_user() -> User {
     User {
         id: PersonId::from_bits(7),

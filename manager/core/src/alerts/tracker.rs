@@ -128,7 +128,12 @@ impl Tracker {
                 }
                 None => tracked.since,
             };
-            Some((since + self.timing.delay, key.as_str()))
+            // What affects users or data waits only for the grouping time.
+            let is_new = firing.get(key).is_none_or(|alert| alert.critical_at.is_none());
+            Some((
+                tracked.critical_since.filter(|_| is_new).unwrap_or(since + self.timing.delay),
+                key.as_str(),
+            ))
         });
         let alert_of = |key: &str| {
             let tracked = &self.tracked[key];
