@@ -51,6 +51,8 @@ pub struct WorkerConfig {
     /// Whether it is the first worker of this daemon process. Only that one starts stopped containers whose restart policy
     /// is `always`.
     pub is_daemon_start: bool,
+    /// The shell command that reboots the host. Without it, the node ignores the leader's order.
+    pub reboot_command: Option<String>,
 }
 
 /// The Unix sockets that the daemon binds.

@@ -46,6 +46,7 @@ mod driver;
 mod error;
 mod events;
 mod executor;
+mod host;
 pub mod ledger;
 mod load;
 mod log_archive;
@@ -91,7 +92,7 @@ pub use storage::volumes::{
     replicated_volumes,
 };
 pub use task_store::ledger_dir;
-pub use worker::{Handle, Worker};
+pub use worker::{DnsOnly, Handle, Worker};
 pub use worker_core::{
     container_defaults::ContainerDefaults,
     disk::DiskMarks,

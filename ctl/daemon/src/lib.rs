@@ -52,7 +52,7 @@ pub use identity::address::{AddressError, listen_addr};
 pub use machine::hostname;
 pub use manager::recovery::{autolock, backup};
 pub use metrics::metrics_addr;
-pub use run::{DaemonError, run};
+pub use run::{DaemonError, run, with_dns};
 pub use worker::replicated_volumes;
 pub use worker::{
     AddressPool, ContainerDefaults, DEVICE_FOLDERS, DiskMarks, DnsDefaults, Ipv4Subnet, Nameserver, Remapping,

@@ -64,6 +64,9 @@ const UMASK: Mode = Mode::from_bits_truncate(0o022);
 /// Time allowed for in-flight requests to finish at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Time allowed for the DNS servers to start before containers are stopped without them.
+const DNS_START_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// A failure to run the daemon.
 #[derive(Debug, thiserror::Error)]
 pub enum DaemonError {
@@ -186,6 +189,14 @@ async fn run_until(
         tokio::join!(socket_server, docker_servers).0
     };
     tokio::pin!(api_servers);
+    let mut is_host_stopping = false;
+    let stop = async {
+        stop.await;
+        is_host_stopping = systemd::is_host_stopping().await;
+        if is_host_stopping {
+            node.hand_over().await;
+        }
+    };
     let served = tokio::select! {
         served = &mut api_servers => served,
         () = stop => {
@@ -204,10 +215,6 @@ async fn run_until(
     for server in metrics_server.into_iter().chain([registry_server, dashboard_server]) {
         server.abort();
     }
-    let is_host_stopping = systemd::is_host_stopping().await;
-    if is_host_stopping && let Some(agent) = node.running_engine() {
-        agent.set_host_stopping();
-    }
     node.stop().await;
     if is_host_stopping {
         info!("daemon stopped; the host is shutting down");
@@ -217,6 +224,26 @@ async fn run_until(
         info!("daemon stopped; service containers keep running");
     }
     served.map_err(DaemonError::Serve)
+}
+
+/// Runs `work` while the containers of a daemon that has exited can resolve names. If they cannot, `work` runs anyway.
+pub async fn with_dns<T: Send + 'static>(
+    config: DaemonConfig,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    let node = Node::offline_with(config);
+    let _servers = match timeout(DNS_START_TIMEOUT, Box::pin(node.serve_dns_only())).await {
+        Ok(Ok(servers)) => servers,
+        Ok(Err(error)) => {
+            warn!(error = full_chain(&error), "containers cannot resolve names while they stop");
+            None
+        }
+        Err(_) => {
+            warn!("containers cannot resolve names while they stop: timed out starting the DNS servers");
+            None
+        }
+    };
+    proto::blocking(work).await
 }
 
 /// The services of the layers above `node`.

@@ -1,4 +1,4 @@
-//! Single events: failed releases, automatic rollbacks, failed job runs, and losses of data or snapshots.
+//! Single events: failed releases, automatic rollbacks, failed job runs, rounds of reboots, and losses of data or snapshots.
 
 use crate::{
     Observed,
@@ -23,7 +23,20 @@ pub(crate) fn of(observed: &Observed, now_ms: i64) -> Vec<Incident> {
         let (started_at, notice) = failed_run(service, since).or_else(|| rollback(service, since))?;
         (!is_part_of_release(observed, service, started_at)).then_some(notice)
     });
-    releases.chain(services).chain(observed.backups.volumes.iter().filter_map(data_loss)).collect()
+    let losses = observed.backups.volumes.iter().filter_map(data_loss);
+    releases.chain(services).chain(losses).chain(reboots(observed, since)).collect()
+}
+
+/// Returns the report of a round of reboots that was automatic or has failed.
+fn reboots(observed: &Observed, since: i64) -> Option<Incident> {
+    let round = observed
+        .reboots
+        .as_ref()
+        .filter(|it| it.ended_at > Some(since) && (it.is_automatic || !it.errors.is_empty()))?;
+    let done = if round.done.is_empty() { "no node".to_owned() } else { round.done.join(", ") };
+    let reason = [&[format!("rebooted {done}")], &round.errors[..]].concat().join("; ");
+    let problem = Object::cluster("reboots", "nodes").problem(Harm::Degraded, reason, "shoal node ls");
+    Some(Incident { occurrence: round.started_at.to_string(), ..problem.to_wire() })
 }
 
 fn data_loss(volume: &VolumeBackupStatus) -> Option<Incident> {

@@ -124,6 +124,7 @@ async fn objects(channel: &Channel) -> Result<Observed, Status> {
         sources,
         firing: firing.flat_map(|it| it.effects.iter().chain([it])).map(|it| it.subject.clone()).collect(),
         needs_encryption_choice: cluster.get_ref().needs_encryption_choice,
+        reboots: cluster.get_ref().reboots.clone(),
         encryption: cluster.into_inner().encryption,
         signals,
         channels: alerts.channels,

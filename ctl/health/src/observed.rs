@@ -35,6 +35,8 @@ pub struct Observed {
     pub encryption: Option<EncryptionStatus>,
     /// Whether traffic is in clear, and no user has chosen that.
     pub needs_encryption_choice: bool,
+    /// The current or last round of reboots.
+    pub reboots: Option<proto::wire::RebootRound>,
     /// What the nodes have measured.
     pub signals: HealthSignals,
     /// The alert channels.

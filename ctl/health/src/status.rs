@@ -44,6 +44,9 @@ pub struct Status {
     pub(crate) incidents: Vec<Group>,
     #[serde(serialize_with = "incidents::serialize")]
     pub(crate) notices: Vec<Incident>,
+    /// The subjects of the nodes whose absence is planned, and causes no alert yet.
+    #[serde(skip)]
+    rebooting: std::collections::BTreeSet<String>,
     /// What the loss of each node would cost; `None` without a forecast.
     pub node_loss: Option<NodeLoss>,
 }
@@ -77,6 +80,7 @@ impl Status {
             alerts: channels::check(&observed.channels),
             volumes: backups::volumes(&observed.backups),
             notices: notices::of(observed, now_ms),
+            rebooting: nodes::rebooting(observed, now_ms),
             node_loss: NodeLoss::of(observed, now_ms),
             ..Self::with_only(nodes::quorum(&observed.nodes))
         };
@@ -98,7 +102,10 @@ impl Status {
 
     /// Returns the incidents without expected states such as a progressing release, followed by recent single events.
     pub fn alerts(&self) -> Vec<Incident> {
-        let groups = incidents::group(self.problems().filter(|it| it.alerts).collect());
+        let is_planned = |it: &Problem| {
+            it.cause.iter().chain([&it.object.subject()]).any(|it| self.rebooting.contains(it))
+        };
+        let groups = incidents::group(self.problems().filter(|it| it.alerts && !is_planned(it)).collect());
         groups.iter().map(Group::to_wire).chain(self.notices.iter().cloned()).collect()
     }
 
@@ -131,6 +138,7 @@ impl Status {
             volumes: Vec::new(),
             incidents: Vec::new(),
             notices: Vec::new(),
+            rebooting: Default::default(),
             node_loss: None,
         }
     }

@@ -18,6 +18,8 @@ pub enum NodeCommand {
     Add(AddArgs),
     /// Move all tasks off nodes and wait until they are empty
     Drain(DrainArgs),
+    /// Reboot nodes one at a time, and wait until each has recovered
+    Reboot(RebootArgs),
     /// Update the availability, role, labels or taints of nodes
     Update(UpdateArgs),
     /// Promote workers to managers
@@ -58,6 +60,23 @@ pub struct PsArgs {
     pub tasks: TaskListArgs,
     /// Node names or IDs
     #[arg(value_name = "NODE", default_value = "self")]
+    pub nodes: Vec<String>,
+}
+
+/// Options of `node reboot`.
+#[derive(Debug, Args)]
+pub struct RebootArgs {
+    /// Reboot all nodes, the leader last
+    #[arg(long, conflicts_with = "nodes")]
+    pub all: bool,
+    /// Only check the nodes, and show which services would pause
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Exit immediately instead of waiting for the nodes
+    #[arg(short, long, conflicts_with = "dry_run")]
+    pub detach: bool,
+    /// Node names or IDs; 'self' is the node you are connected to
+    #[arg(value_name = "NODE", required_unless_present = "all")]
     pub nodes: Vec<String>,
 }
 

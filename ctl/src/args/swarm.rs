@@ -124,6 +124,10 @@ pub struct ClusterArgs {
     /// replacement [default: 0s]
     #[arg(long, value_name = "DURATION")]
     pub replace_managers_after: Option<String>,
+    /// Reboot nodes that have /run/reboot-required, in the two hours from each time of this cron expression
+    /// (in UTC, or with a CRON_TZ= prefix); 'off' disables it [default: off]
+    #[arg(long, value_name = "CRON")]
+    pub reboot_window: Option<String>,
     /// Scheduling strategy for services that set no --strategy: spread, or binpack (the fullest node that
     /// fits) [default: spread]
     #[arg(long)]

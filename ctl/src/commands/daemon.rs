@@ -239,6 +239,7 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
     let config = DaemonConfig {
         socket,
         docker,
+        reboot_command: std::env::var("SHOAL_REBOOT_COMMAND").ok().filter(|command| !command.is_empty()),
         live_restore: args.live_restore.or(file.live_restore).unwrap_or(true),
         advertise_addr: args.advertise_addr.or(file.advertise_addr).unwrap_or_default(),
         manager_addrs,

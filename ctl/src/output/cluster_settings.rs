@@ -24,7 +24,8 @@ pub fn lines(settings: &ClusterSpec) -> Vec<String> {
     });
     let rebalance = settings.rebalance.map(|rebalance| match rebalance.mode() {
         Mode::Gradual => "gradual".to_owned(),
-        Mode::Unspecified | Mode::Off => "off".to_owned(),
+        Mode::Unspecified | Mode::Replicas => "replicas".to_owned(),
+        Mode::Off => "off".to_owned(),
     });
     let told = [
         ("Task History Retention Limit", history),
@@ -38,6 +39,7 @@ pub fn lines(settings: &ClusterSpec) -> Vec<String> {
         ("Managers Replaced", replaced),
         ("Strategy", settings.strategy.clone()),
         ("Rebalance", rebalance),
+        ("Reboot Window", settings.reboot_window.clone().filter(|window| !window.is_empty())),
         ("Node Access", settings.node_access.map(|is_on| is_on.to_string())),
     ];
     let length = settings.default_addr_pool_mask_length.unwrap_or_default();
@@ -143,7 +145,7 @@ Autolock Managers: true
 Backups: every 12h0m0s, 5 kept
 Managers Replaced: never
 Strategy: spread
-Rebalance: off
+Rebalance: replicas
 Node Access: false
 Build Constraint: node.role==worker
 External CA: https://ca.example/sign";

@@ -59,6 +59,9 @@ pub fn set_cluster(args: &ClusterArgs, spec: &mut wire::ClusterSpec, problems: &
         let read = external_ca::parse_all(&args.external_cas, |path| compose::text::read(path));
         spec.external_cas = Some(ExternalCas { list: problems.take_all("--external-ca", read) });
     }
+    if let Some(window) = &args.reboot_window {
+        spec.reboot_window = Some(if window == "off" { String::new() } else { window.clone() });
+    }
     let after = &args.replace_managers_after;
     if let Some(ms) = given(problems, "--replace-managers-after", after, duration::parse_ms) {
         spec.replace_managers_after_ms = Some(ms);

@@ -382,6 +382,7 @@ impl Control for Daemon {
         remove_node(RemoveNodeRequest) -> RemoveNodeResponse;
         list_moves(ListMovesRequest) -> ListMovesResponse;
         rebalance(RebalanceRequest) -> RebalanceResponse;
+        reboot_nodes(RebootNodesRequest) -> RebootNodesResponse;
         rollback_service(RollbackServiceRequest) -> Service;
         explain_service(ExplainServiceRequest) -> ExplainServiceResponse;
         control_rollout(ControlRolloutRequest) -> Service;

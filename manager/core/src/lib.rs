@@ -76,6 +76,7 @@ pub mod payloads;
 pub mod queries;
 pub mod reaper;
 pub mod rebalancer;
+pub mod reboots;
 pub mod reconcile;
 pub mod releases;
 pub mod replacement;

@@ -109,6 +109,8 @@ pub(crate) fn decide(
                 }
             }
             Verdict::Down { reason } if node.status.state == NodeState::Ready => {
+                let reason =
+                    if node.is_shutting_down() { "its host was shut down".to_owned() } else { reason };
                 set_status(node, NodeState::Down, reason, now, &mut decision);
             }
             Verdict::Down { .. } => {}

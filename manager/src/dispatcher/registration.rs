@@ -15,6 +15,7 @@ use proto::{
     feature_level::check_peer,
     model::{
         DiskCondition, GenericResources, Node, NodeDescription, NodeId, NodeState, NodeStatus, Timestamp,
+        reboots::HostStatus,
     },
     wire::{Heartbeat, Register},
 };
@@ -32,6 +33,7 @@ struct Said {
 
 /// The most characters that name the issuer of a certificate.
 const ISSUER_CHARS_MAX: usize = 128;
+const BOOT_ID_BYTES_MAX: usize = 128;
 
 /// Records a node's description, address and readiness, and replaces its proxy if its binary has changed. Rejects a node that is
 /// too old.
@@ -47,7 +49,11 @@ pub async fn record(
     change(store, id, |state, node| {
         let now = clock.now();
         let proxy = routes::replace_proxy(state, id, &said.description, now, &mut RandomIds);
-        (explained(state, registered(node, &said, now)), proxy)
+        let mut changed = explained(state, registered(node, &said, now));
+        if let Some(description) = &mut changed.description {
+            description.is_shutting_down &= state.has_planned_reboots();
+        }
+        (changed, proxy)
     })
     .await
 }
@@ -62,7 +68,15 @@ pub async fn record_heartbeat(store: &Store, id: NodeId, heartbeat: Heartbeat) -
         feature_level: heartbeat.feature_level,
     };
     told.check()?;
-    change(store, id, |_, node| (told.noted(node), None)).await
+    let host = heartbeat.host.filter(|host| host.boot_id.len() <= BOOT_ID_BYTES_MAX).map(HostStatus::from);
+    change(store, id, |state, node| {
+        let mut changed = told.noted(node);
+        if let Some(description) = changed.description.as_mut().filter(|_| state.has_planned_reboots()) {
+            description.host.clone_from(&host);
+        }
+        (changed, None)
+    })
+    .await
 }
 
 /// What changes of a node while its session goes on.
@@ -162,7 +176,8 @@ fn registered(node: &Node, said: &Said, now: Timestamp) -> Node {
     let mut changed = node.clone();
     let volume_plugins =
         node.description.as_ref().map(|before| before.volume_plugins.clone()).unwrap_or_default();
-    changed.description = Some(NodeDescription { volume_plugins, ..said.description.clone() });
+    let host = node.description.as_ref().and_then(|before| before.host.clone());
+    changed.description = Some(NodeDescription { volume_plugins, host, ..said.description.clone() });
     if changed.status.state != NodeState::Ready {
         changed.status =
             NodeStatus { state: NodeState::Ready, message: "registered".to_owned(), addr: None, since: now };

@@ -6,12 +6,14 @@ use super::{
     loads, registration, reports,
     service::DispatcherService,
 };
+use manager_core::queries::dependencies::names_of_dependencies;
 use manager_core::{
     dispatch::{assignments::SentAssignments, edge_proxies::has_proxy, network_acks::NetworkAcks},
     encryption::SentDataPath,
     queries::credentials::login_for,
     state::{State, Transaction},
 };
+use proto::model::stack::DEPENDENCIES_LABEL;
 use proto::{
     model::{CarriedOut, DesiredState, NodeId, Role, Task, TaskState, Timestamp, TunnelReport},
     wire::{
@@ -156,7 +158,7 @@ impl Session {
         let data_path = sent.data_path.update(&self.service.hub.data_paths(&state), self.node);
         let mut said = Vec::from_iter(data_path.map(Kind::DataPath));
         said.extend(self.edge_updates(&state, sent).into_iter().map(Kind::Edge));
-        said.extend(managers_to_tell(&state, node.spec.role, sent));
+        said.extend(managers_to_tell(&state, self.node, node.spec.role, sent));
         said.extend(self.loads_to_ask_for(&state, sent));
         let (held, again) = self.service.hub.held(self.node, now);
         let told = sent.tasks.tell(&state, &tables, self.node, &news, |task| held.contains(&task));
@@ -333,13 +335,14 @@ impl Session {
 }
 
 /// Returns the managers, the node's role and the cluster settings that it applies, if any changed since the last message.
-fn managers_to_tell(state: &State, role: Role, sent: &mut Sent) -> Option<Kind> {
+fn managers_to_tell(state: &State, node: NodeId, role: Role, sent: &mut Sent) -> Option<Kind> {
     let managers = wire::ManagerList {
         managers: managers_of(state),
         role: wire::Role::from(role).into(),
         roots_pem: state.cluster().map(|cluster| cluster.trusted_roots()).unwrap_or_default(),
         node_access: state.cluster().is_some_and(|cluster| cluster.spec.node_access),
         log_retention: state.cluster().map(|cluster| cluster.spec.log_retention.into()),
+        reboot_boot_id: manager_core::reboots::ordered(state, node).unwrap_or_default().to_owned(),
     };
     (sent.managers.as_ref() != Some(&managers)).then(|| {
         sent.managers = Some(managers.clone());
@@ -358,5 +361,10 @@ fn managers_of(state: &State) -> Vec<ManagerPeer> {
 fn told_task(state: &State, task: &Task) -> wire::Task {
     let may_pull = task.status.state < TaskState::Running;
     let registry_login = login_for(state, task).filter(|_| may_pull).map(Into::into);
-    wire::Task { registry_login, ..task.into() }
+    let mut sent = wire::Task { registry_login, ..task.into() };
+    let dependencies = Vec::from_iter(names_of_dependencies(state, &task.spec));
+    if let Some(spec) = sent.spec.as_mut().filter(|_| !dependencies.is_empty()) {
+        spec.labels.insert(DEPENDENCIES_LABEL.to_owned(), dependencies.join(","));
+    }
+    sent
 }

@@ -32,7 +32,7 @@ use manager_core::{
     scope::PAUSE_MAX,
 };
 use membership::Membership;
-use proto::{aligned_timer::nap, h2_coalesce::aside, model::Availability};
+use proto::{aligned_timer::nap, h2_coalesce::aside, model::Node};
 use rebalancing::Rebalancing;
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -206,22 +206,22 @@ impl LeaderLoop {
         );
     }
 
-    /// A node is drained to be switched off soon: then it should not lead any more.
+    fn own_node<'a>(&self, state: &'a manager_core::state::State) -> Option<&'a Node> {
+        let is_own =
+            |node: &&Node| node.manager.as_ref().is_some_and(|it| it.raft_id == self.succession.voter.me);
+        state.managers().map(AsRef::as_ref).find(is_own)
+    }
+
+    /// Transfers the leadership while this node is drained or shuts down.
     async fn leave_when_drained(&self) {
         let (mut states, mut changes) = (self.store.watch(), self.store.cluster_changes());
         loop {
             states.mark_unchanged();
             changes.mark_unchanged();
-            let is_drained = {
-                let state = self.store.snapshot();
-                let me = state.managers().find(|node| {
-                    node.manager.as_ref().is_some_and(|manager| manager.raft_id == self.succession.voter.me)
-                });
-                me.is_some_and(|node| node.spec.availability == Availability::Drain)
-            };
+            let is_drained = self.own_node(&self.store.snapshot()).is_some_and(Node::is_vacating);
             if is_drained
                 && self.succession.has_better()
-                && !self.succession.hand_over("its node is drained").await
+                && !self.succession.hand_over("its node is drained or shuts down").await
             {
                 tokio::time::sleep(HAND_OVER_PAUSE).await;
             }
@@ -252,7 +252,8 @@ impl LeaderLoop {
                 contacts = self.hub.contacts();
             }
             let (contacts, wall_ahead_ms) = (contacts.clone(), self.clock.wall_ahead_ms());
-            let liveness = Liveness { leader_since: since, contacts, managers, late, wall_ahead_ms };
+            let leader = self.own_node(&state).map(|node| node.id);
+            let liveness = Liveness { leader_since: since, leader, contacts, managers, late, wall_ahead_ms };
             let begun = Instant::now();
             let mut decide = || {
                 let decision = reconciler.pass(&state, now, &mut ManyIds::default(), &liveness);

@@ -54,6 +54,7 @@ impl From<&ClusterSpec> for wire::ClusterSpec {
             edge: Some((&spec.edge).into()),
             data_path: Some((&spec.data_path).into()),
             log_retention: Some(spec.log_retention.into()),
+            reboot_window: Some(spec.reboot_window.as_ref().map(ToString::to_string).unwrap_or_default()),
         }
     }
 }
@@ -89,6 +90,7 @@ impl wire::ClusterSpec {
             data_path.mtu = data_path.mtu.or(present.data_path.and_then(|it| it.mtu));
         }
         self.log_retention = self.log_retention.or(present.log_retention);
+        self.reboot_window = self.reboot_window.or(present.reboot_window);
         self.try_into()
     }
 }
@@ -116,6 +118,7 @@ impl From<&Cluster> for wire::Cluster {
             rebalancing_since: cluster.rebalancing_since.map(|at| at.0),
             encryption: cluster.encryption.as_ref().map(wire::EncryptionStatus::from),
             needs_encryption_choice: false,
+            reboots: cluster.reboots.as_ref().map(Into::into),
         }
     }
 }
@@ -174,6 +177,10 @@ impl TryFrom<wire::ClusterSpec> for ClusterSpec {
             edge: edge_spec::read(wire.edge.unwrap_or_default(), &mut problems),
             data_path: data_path::read(wire.data_path.unwrap_or_default(), &mut problems),
             log_retention: wire.log_retention.map(LogRetention::from).unwrap_or_default(),
+            reboot_window: wire
+                .reboot_window
+                .filter(|text| !text.is_empty())
+                .and_then(|text| problems.take(field::REBOOT_WINDOW, text.parse())),
         };
         if !(1..=BACKUPS_KEPT_MAX).contains(&spec.backups_kept) {
             let kept = spec.backups_kept;
@@ -313,6 +320,7 @@ mod tests {
             grants: Default::default(),
             dns: Default::default(),
             basic_labels_until: None,
+            reboots: None,
             registry_logins: [("r.example".to_owned(), SharedLogin { login, updated_at: Timestamp(0) })]
                 .into(),
             rebalancing_since: None,

@@ -59,6 +59,7 @@ mod port;
 mod priority;
 mod probe;
 mod rebalance;
+mod reboots;
 mod registry_login;
 mod resources;
 mod restart;

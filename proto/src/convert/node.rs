@@ -79,6 +79,8 @@ impl From<&NodeDescription> for wire::NodeDescription {
             certificate_issuer: description.certificate_issuer.clone(),
             disk: Some((&description.disk).into()),
             volume_plugins: description.volume_plugins.iter().cloned().collect(),
+            is_shutting_down: description.is_shutting_down,
+            host: description.host.as_ref().map(Into::into),
         }
     }
 }
@@ -234,6 +236,8 @@ impl TryFrom<wire::NodeDescription> for NodeDescription {
             certificate_issuer: wire.certificate_issuer,
             disk: wire.disk.map(Into::into).unwrap_or_default(),
             volume_plugins: wire.volume_plugins.into_iter().collect(),
+            is_shutting_down: wire.is_shutting_down,
+            host: wire.host.map(Into::into),
         })
     }
 }

@@ -17,6 +17,7 @@ use std::time::Duration;
 impl From<&Rebalance> for wire::Rebalance {
     fn from(rebalance: &Rebalance) -> Self {
         let mode = match rebalance.mode {
+            RebalanceMode::Replicas => Mode::Replicas,
             RebalanceMode::Off => Mode::Off,
             RebalanceMode::Gradual => Mode::Gradual,
         };
@@ -34,10 +35,12 @@ impl From<&Rebalance> for wire::Rebalance {
 pub(super) fn read(wire: Option<wire::Rebalance>, problems: &mut Problems) -> Rebalance {
     let (wire, defaults) = (wire.unwrap_or_default(), Rebalance::default());
     let mode = match Mode::try_from(wire.mode) {
-        Ok(Mode::Unspecified | Mode::Off) => RebalanceMode::Off,
+        Ok(Mode::Unspecified | Mode::Replicas) => RebalanceMode::Replicas,
+        Ok(Mode::Off) => RebalanceMode::Off,
         Ok(Mode::Gradual) => RebalanceMode::Gradual,
         Err(_) => {
-            problems.add(field::REBALANCE, format!("unknown mode {}: use off or gradual", wire.mode));
+            problems
+                .add(field::REBALANCE, format!("unknown mode {}: use replicas, gradual or off", wire.mode));
             RebalanceMode::Off
         }
     };

@@ -76,6 +76,9 @@ pub struct Cluster {
     /// Unused. Versions 0.3 and 0.4 stored the time before which services had fewer Traefik labels translated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub basic_labels_until: Option<Timestamp>,
+    /// The current or last round of reboots. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reboots: Option<super::reboots::RebootRound>,
 }
 
 /// What of a node the consensus group does not listen to any more.
@@ -144,6 +147,9 @@ pub struct ClusterSpec {
     /// The limits of each node's log archive.
     #[serde(default, skip_serializing_if = "LogRetention::is_default")]
     pub log_retention: LogRetention,
+    /// The starts of the windows in which nodes that ask for it are rebooted. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reboot_window: Option<super::CronExpression>,
 }
 
 fn audit_bytes() -> u64 {
@@ -181,6 +187,7 @@ impl Default for ClusterSpec {
             edge: EdgeSpec::default(),
             data_path: DataPathSpec::default(),
             log_retention: LogRetention::default(),
+            reboot_window: None,
         }
     }
 }

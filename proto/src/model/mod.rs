@@ -67,6 +67,7 @@ pub mod probe;
 pub mod problem;
 pub mod project_files;
 pub mod rebalance;
+pub mod reboots;
 pub mod registry_login;
 pub mod resources;
 pub mod restart_backoff;

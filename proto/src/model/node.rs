@@ -55,6 +55,16 @@ impl Node {
     pub fn has_registered(&self) -> bool {
         self.description.as_ref().is_some_and(|description| description.feature_level > 0)
     }
+
+    /// Returns whether its host has begun to shut down, and has not returned since.
+    pub fn is_shutting_down(&self) -> bool {
+        self.description.as_ref().is_some_and(|description| description.is_shutting_down)
+    }
+
+    /// Returns whether other nodes should take over its work, because it is drained or shuts down.
+    pub fn is_vacating(&self) -> bool {
+        self.spec.availability == Availability::Drain || self.is_shutting_down()
+    }
 }
 
 /// A worker's way to the place of a manager that is down, until that one is let go.
@@ -151,6 +161,12 @@ pub struct NodeDescription {
     /// Names of the programs beside it that have volumes.
     #[serde(default)]
     pub volume_plugins: BTreeSet<String>,
+    /// Whether its host is shutting down. The first registration after the boot clears it. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_shutting_down: bool,
+    /// The state of its host, from its last heartbeat. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<super::reboots::HostStatus>,
 }
 
 /// What the managers observed of a node.

@@ -22,8 +22,13 @@ pub struct Rebalance {
 /// When tasks are moved.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RebalanceMode {
-    /// Only when a person asks for it.
+    /// The replicas of services that have several, after a node has returned or joined. The stored name is that of the
+    /// default up to feature level 14.
     #[default]
+    #[serde(rename = "Off")]
+    Replicas,
+    /// Only at a user's request. Needs feature level 15.
+    #[serde(rename = "Never")]
     Off,
     /// A little at a time.
     Gradual,
@@ -32,7 +37,7 @@ pub enum RebalanceMode {
 impl Default for Rebalance {
     fn default() -> Self {
         Self {
-            mode: RebalanceMode::Off,
+            mode: RebalanceMode::default(),
             moves: 1,
             min_uptime: Duration::from_secs(600),
             cooldown: Duration::from_secs(60),

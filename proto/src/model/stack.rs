@@ -121,5 +121,11 @@ pub const CONTAINER_NAME_LABEL: &str = "shoal.container-name";
 
 /// The label of a service whose task keeps its writable layer if it restarts on its node with the same spec.
 pub const KEEP_FILES_LABEL: &str = "shoal.keep-files";
+
+/// The label that lists a task's direct and transitive `depends_on`, separated by commas. Only its node's copy has it.
+pub const DEPENDENCIES_LABEL: &str = "shoal.dependencies";
+
+/// The longest time for which a stop waits for the containers that depend on the one to be stopped.
+pub const DEPENDENTS_WAIT: std::time::Duration = std::time::Duration::from_secs(30);
 /// The exit code of a deployment that changed nothing, because its effects were not confirmed.
 pub const UNCONFIRMED_EXIT_CODE: u8 = 3;

@@ -115,6 +115,8 @@ pub fn node_description() -> impl Strategy<Value = NodeDescription> {
                 certificate_issuer,
                 disk,
                 volume_plugins,
+                is_shutting_down: false,
+                host: None,
             }
         },
     )
@@ -191,6 +193,7 @@ pub fn cluster_spec() -> impl Strategy<Value = ClusterSpec> {
                 replace_managers_after,
                 strategy,
                 rebalance,
+                reboot_window: None,
                 node_access,
                 build_constraints: if builds_on_workers {
                     "node.role==worker".parse::<Constraint>().into_iter().collect()
@@ -206,7 +209,7 @@ pub fn cluster_spec() -> impl Strategy<Value = ClusterSpec> {
 
 /// How tasks may be moved.
 fn rebalance() -> impl Strategy<Value = Rebalance> {
-    let mode = select(vec![RebalanceMode::Off, RebalanceMode::Gradual]);
+    let mode = select(vec![RebalanceMode::Replicas, RebalanceMode::Off, RebalanceMode::Gradual]);
     (mode, 1..=u32::MAX, text::span(0), text::span(0), text::span(0)).prop_map(
         |(mode, moves, min_uptime, cooldown, service_cooldown)| Rebalance {
             mode,

@@ -7,7 +7,10 @@
 //! Seen red: with a pace that knows of no uptime, of no pause for a service, and of no bound on moves.
 
 use super::{Broken, Kept, named};
-use manager_core::state::{Change, NewTask, State, Transaction};
+use manager_core::{
+    rebalancer::REPLICA_MOVES,
+    state::{Change, NewTask, State, Transaction},
+};
 use proto::model::{RebalanceMode, Task, TaskState, Timestamp};
 use std::{collections::BTreeSet, time::Duration};
 
@@ -41,11 +44,16 @@ fn is_in_turn(state: &State, new: &NewTask, now: Timestamp) -> Result<(), String
         .filter(|(task, _)| task.status.state < TaskState::Running)
         .map(|(task, _)| (task.service, task.slot))
         .collect();
-    if under_way.len() >= settings.moves as usize {
+    let is_default = cluster.rebalancing_since.is_none() && settings.mode == RebalanceMode::Replicas;
+    if under_way.len() >= if is_default { REPLICA_MOVES } else { settings.moves } as usize {
         return Err(format!("while {} others are", under_way.len()));
     }
     if cluster.rebalancing_since.is_some() {
         return Ok(());
+    }
+    if is_default {
+        let has_several = state.service(new.service).is_some_and(|it| it.replicas() > Some(1));
+        return if has_several { Ok(()) } else { Err("by default, though it is the only one".to_owned()) };
     }
     if settings.mode == RebalanceMode::Off {
         return Err("though nobody has asked for that".to_owned());

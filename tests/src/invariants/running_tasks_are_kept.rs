@@ -5,7 +5,7 @@ use manager_core::{
     queries::placement,
     state::{Change, State, Transaction, derived::volume_binding::kept_volumes, records::backups::Phase},
 };
-use proto::model::{Availability, DesiredState, Task, TaskState};
+use proto::model::{DesiredState, Task, TaskState};
 
 /// Checks a transaction against the state that it was decided from. Scaling down and preemption use other changes.
 pub(super) fn check(before: &State, transaction: &Transaction, after: &State) -> Kept {
@@ -35,7 +35,7 @@ fn is_wanted(state: &State, task: &Task) -> bool {
     has_owner
         && task.task_version == service.task_version
         && service.job.as_ref().is_none_or(|run| run.end.is_none())
-        && node.spec.availability != Availability::Drain
+        && !node.is_vacating()
         && placement::may_keep(node, &task.spec.task)
 }
 

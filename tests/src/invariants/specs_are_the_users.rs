@@ -47,6 +47,8 @@ impl Written {
             | Request::Control(..)
             | Request::Start(_)
             | Request::Rebalance(_)
+            | Request::Reboot
+            | Request::HandOver(..)
             | Request::Remove(_)
             | Request::RemoveNode(_)
             | Request::CreateNetwork(..)

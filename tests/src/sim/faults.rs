@@ -27,6 +27,10 @@ impl World {
             53..=64 => self.stop_a_daemon(),
             65..=72 => self.crash_a_daemon_soon(),
             73..=78 => self.switch_a_machine_off(),
+            97..=99 => {
+                let host = self.any_host();
+                self.shut_down(host, super::reboots::Shutdown::ByHand);
+            }
             79..=80 => {
                 // They stood beside each other.
                 self.lose_a_manager();

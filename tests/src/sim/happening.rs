@@ -60,6 +60,10 @@ pub enum Happening {
     ContainerStarts { host: HostNo, incarnation: u64, task: TaskId },
     /// A container's process ends.
     ContainerEnds { host: HostNo, boot: u64, task: TaskId, exit: ExitStatus },
+    /// The hosts check whether the leader has ordered their reboot.
+    ObeyRebootOrders,
+    /// A host's shutdown ends.
+    Halt { host: HostNo, boot: u64 },
     /// The machine has power again.
     PowerOn { host: HostNo },
     /// The daemon is started.

@@ -41,6 +41,8 @@ pub struct Host {
     pub clock_offset_ms: i64,
     /// Counts how often it was switched on.
     pub boot: u64,
+    /// Set from the start of an orderly shutdown until the next boot.
+    pub(super) shutdown: Option<super::reboots::Shutdown>,
     /// Counts how often its daemon was started.
     pub incarnation: u64,
     /// What is on its disk: the daemon's ledger.
@@ -89,6 +91,7 @@ impl Host {
             left: false,
             clock_offset_ms,
             boot: 0,
+            shutdown: None,
             incarnation: 0,
             ledger: BTreeMap::new(),
             kernel: Kernel::default(),
@@ -123,6 +126,12 @@ impl Host {
             runtimes: Default::default(),
             certificate_issuer: String::new(),
             disk: Default::default(),
+            is_shutting_down: self.shutdown.is_some(),
+            host: Some(proto::model::reboots::HostStatus {
+                boot_id: self.boot.to_string(),
+                can_reboot: true,
+                needs_reboot: false,
+            }),
             volume_plugins: Default::default(),
         }
     }
@@ -226,6 +235,7 @@ impl World {
         self.note_of(host, format_args!("has power again"));
         self.hosts[host].power = true;
         self.hosts[host].boot += 1;
+        self.hosts[host].shutdown = None;
         self.start_daemon(host);
     }
 

@@ -51,6 +51,7 @@ pub mod network;
 mod places;
 mod proposals;
 mod queue;
+mod reboots;
 pub mod requests;
 pub mod rng;
 pub mod schedules;

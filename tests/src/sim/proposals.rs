@@ -2,7 +2,8 @@
 
 use super::requests::Request;
 use manager_core::{
-    rebalancer,
+    orchestrator::shutdown,
+    rebalancer, reboots,
     requests::{
         connection, job, network as network_requests, node as node_requests, payload,
         service as service_requests, stack,
@@ -48,6 +49,16 @@ pub(super) fn transactions(
             .map(|(_, begun)| Vec::from_iter(begun))
             .map_err(|error| text(&error)),
         Request::Rebalance(false) => Ok(Vec::from_iter(rebalancer::stop(state, now))),
+        Request::Reboot => {
+            let ready = state.nodes().filter(|node| node.status.state == NodeState::Ready).map(AsRef::as_ref);
+            let requested = reboots::request(state, &Vec::from_iter(ready), now, &Default::default());
+            requested.map(|(transaction, _)| one(transaction)).map_err(|error| text(&error))
+        }
+        Request::HandOver(id, boot) => {
+            let host = node(id)?.description.as_ref().and_then(|it| it.host.as_ref());
+            let is_current = host.is_some_and(|host| host.boot_id == boot.to_string());
+            Ok(Vec::from_iter(shutdown::begin(state, *id).filter(|_| is_current)))
+        }
         Request::Remove(id) => Ok(one(service_requests::remove(service(id)?, now))),
         Request::Join(node) => {
             let status = NodeStatus { state: NodeState::Unknown, since: now, ..node.status.clone() };

@@ -40,6 +40,10 @@ pub enum Request {
     Start(ServiceId),
     /// That tasks are moved until nothing is left to move, or that this ends.
     Rebalance(bool),
+    /// A round of reboots of the ready nodes.
+    Reboot,
+    /// A node's request before the end of a boot.
+    HandOver(NodeId, u64),
     /// No such service any more.
     Remove(ServiceId),
     /// Another node.
@@ -94,6 +98,8 @@ impl Request {
             Request::Start(_) => "start a job",
             Request::Rebalance(true) => "begin to rebalance",
             Request::Rebalance(false) => "stop rebalancing",
+            Request::Reboot => "reboot the nodes",
+            Request::HandOver(..) => "hand over",
             Request::Remove(_) => "remove a service",
             Request::Join(_) => "join a node",
             Request::SetNode(..) => "change a node",
@@ -245,7 +251,8 @@ impl std::fmt::Display for TracedRequest<'_> {
             }
             Request::Control(id, control) => write!(f, "{control:?} the rollout of {}", id.short(6)),
             Request::Start(id) => write!(f, "start job {}", id.short(6)),
-            Request::Rebalance(_) => f.write_str(self.0.kind()),
+            Request::Rebalance(_) | Request::Reboot => f.write_str(self.0.kind()),
+            Request::HandOver(id, _) => write!(f, "hand over node {}", id.short(6)),
             Request::Remove(id) => write!(f, "remove service {}", id.short(6)),
             Request::Join(node) => write!(f, "join {}", node.id.short(6)),
             Request::SetNode(id, spec, _) => {

@@ -50,7 +50,7 @@ impl World {
         let nodes: Vec<&Arc<Node>> = state.nodes().collect();
         let service = self.rng.pick(&services).filter(|it| it.spec.name.as_str() != IDLE_SERVICE);
         let node = self.rng.pick(&nodes);
-        match self.rng.between(0, 105) {
+        match self.rng.between(0, 108) {
             0..=19 => (services.len() < SERVICES_MAX).then(|| self.new_service()),
             20..=25 => self.connection_request(),
             26..=29 => self.secret_request(),
@@ -72,6 +72,7 @@ impl World {
                 self.rng.pick(&jobs).map(|job| Request::Start(job.id))
             }
             100..=102 => Some(Request::Rebalance(self.rng.chance(70))),
+            106..=108 => Some(Request::Reboot),
             _ => (self.hosts.len() < HOSTS_MAX).then(|| self.new_machine()),
         }
     }

@@ -177,6 +177,7 @@ impl World {
         }
         if self.settings.faults {
             self.after(Duration::from_secs(5), Happening::Fault);
+            self.after(Duration::from_secs(5), Happening::ObeyRebootOrders);
         }
     }
 
@@ -329,6 +330,8 @@ impl World {
             Happening::ContainerEnds { host, boot, task, exit } => {
                 self.container_ends(host, boot, task, exit)
             }
+            Happening::ObeyRebootOrders => self.obey_reboot_orders(),
+            Happening::Halt { host, boot } => self.halt(host, boot),
             Happening::PowerOn { host } => self.power_on(host),
             Happening::DaemonStarts { host } => self.start_daemon(host),
             Happening::Leave { host } => self.leave(host),

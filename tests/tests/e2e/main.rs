@@ -88,6 +88,7 @@ mod placement;
 mod policies;
 mod priority;
 mod rebalance;
+mod reboots;
 mod refusals;
 mod repair;
 mod restarts;

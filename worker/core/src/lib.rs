@@ -69,6 +69,7 @@ pub mod payloads;
 pub mod plugin;
 pub mod renewal;
 pub mod sequence;
+pub mod stop_order;
 pub mod tables;
 pub mod task;
 pub mod templates;

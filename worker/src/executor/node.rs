@@ -45,6 +45,7 @@ pub(crate) struct Node {
     pub name_servers: DnsServers,
     pub proxies: Arc<Proxies>,
     pub runtime: Runtime,
+    pub host: crate::host::Host,
     /// See [`crate::Handle::set_host_stopping`].
     pub is_host_stopping: AtomicBool,
     /// Whether the worker is stopping because it cannot write its task store.
@@ -109,6 +110,7 @@ impl Node {
             ),
             proxies: Arc::new(Proxies::new(&config.network.run_dir)),
             runtime,
+            host: crate::host::Host::new(&config.network.run_dir, config.reboot_command.clone()),
             is_host_stopping: AtomicBool::new(false),
             has_disk_failed: AtomicBool::new(false),
             volumes: Volumes::new(&config.data_dir).with_events(events.clone()),

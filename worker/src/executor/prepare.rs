@@ -48,6 +48,7 @@ use worker_core::{
     oci_spec::{self, Architecture, NetworkNamespace, SpecError, SpecInput, links::LinkTarget},
     own_task::is_own,
     plugin::is_plugin,
+    stop_order::StopOrder,
     templates::{self, FillError},
     user_map::{UserMap, needs_users_of_node},
 };
@@ -351,6 +352,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             shutdown: ShutdownPolicy {
                 grace_period: container.stop_grace_period,
                 is_plugin: is_plugin(self.task),
+                order: StopOrder::of(self.task),
             },
             staged: has.staged,
             init: container.init,

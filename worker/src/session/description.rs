@@ -21,6 +21,8 @@ pub fn describe(
 ) -> NodeDescription {
     let hostname = gethostname().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     NodeDescription {
+        is_shutting_down: false,
+        host: None,
         hostname,
         os: env::consts::OS.into(),
         arch: image_architecture(env::consts::ARCH).into(),

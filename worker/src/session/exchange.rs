@@ -206,6 +206,9 @@ impl Exchange {
                 if let Some(retention) = list.log_retention {
                     self.node.log_archive.set_retention(retention.into());
                 }
+                if !self.node.is_host_stopping.load(Ordering::SeqCst) {
+                    self.node.host.reboot(&list.reboot_boot_id);
+                }
                 let (managers, role) = convert::managers(list).map_err(SessionError::Malformed)?;
                 self.connector.on_managers(managers, role);
                 return Ok(());
@@ -244,6 +247,7 @@ impl Exchange {
             generic,
             certificate,
             feature_level,
+            host: Some(self.node.host.status()),
             volumes_stale: self.node.volumes.is_report_stale(),
         };
         self.send(agent_message::Kind::Heartbeat(heartbeat));

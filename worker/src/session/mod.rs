@@ -276,6 +276,7 @@ impl Sessions {
             feature_level: self.connector.feature_level(),
             disk: self.disk.borrow().clone(),
             generic: self.generic.borrow().clone(),
+            is_shutting_down: self.node.is_host_stopping.load(Ordering::SeqCst),
             ..self.description.clone()
         };
         let register = Register {

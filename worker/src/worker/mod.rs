@@ -3,10 +3,12 @@
 //! A feature adds its recovery step to `open`, its loop to `background`, and its interface for the daemon to `handle`.
 
 mod background;
+mod dns_only;
 mod handle;
 mod open;
 mod task_group;
 
+pub use dns_only::DnsOnly;
 pub use handle::Handle;
 
 use crate::{

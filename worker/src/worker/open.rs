@@ -48,7 +48,9 @@ pub(super) async fn take_over(
     facilities: Facilities,
 ) -> Result<Worker, WorkerError> {
     let node_id: NodeId = config.network.node_id.parse()?;
-    let Stored { ledger, closer, data_path, runtime, recovered } = open_stored(&config, &facilities).await?;
+    let is_standalone = facilities.connector.is_none();
+    let Stored { ledger, closer, data_path, runtime, recovered } =
+        open_stored(&config, &facilities, is_standalone).await?;
     load_apparmor().await;
     configure_bridges(&mut config, ledger.clone(), &recovered).await?;
     let Recovered { tasks, own: standalone, found, running, adopted, networks, strays } = recovered;
@@ -81,7 +83,6 @@ pub(super) async fn take_over(
     initial_actions.extend(agent.handle(Event::Downtime(downtime), clock.now()));
     persist_recovered(&node, &initial_actions).await?;
     let monitor = Arc::new(Monitor::new(node.clone(), &config.data_dir, clock, &agent));
-    let is_standalone = facilities.connector.is_none();
     let (handle, channels) =
         Handle::new(&config, node_id, node, monitor.clone(), data_path, closer, is_standalone);
     handle.board.show(&agent);
@@ -100,7 +101,39 @@ pub(super) async fn take_over(
     })
 }
 
-async fn open_stored(config: &WorkerConfig, facilities: &Facilities) -> Result<Stored, WorkerError> {
+/// Adopts the running containers and restarts their DNS servers, but removes no container, file or row of the cluster. Returns
+/// `None`, and leaves the network alone, unless one is attached in the configured run directory.
+pub(super) async fn for_dns(
+    mut config: WorkerConfig,
+    facilities: Facilities,
+) -> Result<Option<Arc<Node>>, WorkerError> {
+    let Stored { ledger, data_path, runtime, recovered, .. } =
+        open_stored(&config, &facilities, false).await?;
+    if !recovered.adopted.iter().any(|it| it.attachment.netns.starts_with(&config.network.run_dir)) {
+        return Ok(None);
+    }
+    configure_bridges(&mut config, ledger.clone(), &recovered).await?;
+    let network = open_network(&config, &data_path, recovered.adopted).await?;
+    let networks = Networks::recovered(recovered.networks);
+    let node = Arc::new(Node::new(
+        &config,
+        facilities.images,
+        network,
+        runtime,
+        ledger,
+        networks,
+        facilities.events,
+    ));
+    restore_local_networks(node.clone()).await?;
+    reopen_dns_servers(&node, &recovered.tasks, &recovered.running).await;
+    Ok(Some(node))
+}
+
+async fn open_stored(
+    config: &WorkerConfig,
+    facilities: &Facilities,
+    is_standalone: bool,
+) -> Result<Stored, WorkerError> {
     let node_short = NodeShort::of(&config.network.engine_id)?.as_str().to_owned();
     let runtime_config = RuntimeConfig {
         state_dir: config.data_dir.clone(),
@@ -110,7 +143,6 @@ async fn open_stored(config: &WorkerConfig, facilities: &Facilities) -> Result<S
         runtimes: config.runtimes.clone(),
     };
     let (data_dir, data_key) = (config.data_dir.clone(), config.data_key.clone());
-    let is_standalone = facilities.connector.is_none();
     let tunnel_keys = facilities.tunnel_keys.clone();
     blocking(move || -> Result<Stored, WorkerError> {
         let (ledger, closer) = task_store::open(&data_dir, &data_key)?;

@@ -93,6 +93,7 @@ impl Node {
             bridge_subnet: None,
             sockets: Default::default(),
             is_daemon_start: true,
+            reboot_command: None,
             network,
         };
         let images = ImageStore::open(&folder.path().join("images")).await.unwrap();

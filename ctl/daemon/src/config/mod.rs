@@ -31,6 +31,8 @@ pub struct DaemonConfig {
     pub docker: DockerConfig,
     /// Whether standalone containers keep running when the daemon stops. Those of services always do.
     pub live_restore: bool,
+    /// The shell command that reboots the host. Only the systemd unit sets it, so a development cluster never reboots its host.
+    pub reboot_command: Option<String>,
     /// Where images are; daemons on one machine may share it.
     pub image_dir: PathBuf,
     /// The node's name, the machine's host name by default.

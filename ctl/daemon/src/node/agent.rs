@@ -1,7 +1,7 @@
 //! Runs this node's worker agent, with or without a cluster.
 
 use super::{Node, NodeError};
-use crate::{config::DaemonConfig, managers::Managers};
+use crate::{config::DaemonConfig, identity::Membership, managers::Managers};
 use proto::{
     error_chain::full_chain,
     model::{NodeId, ServiceId, Task, TaskId, TaskState},
@@ -65,62 +65,11 @@ impl Agent {
         engine_id: NodeId,
         managers: Option<Managers>,
     ) -> Result<Self, NodeError> {
-        let (config, data_key) = (node.config.as_ref(), node.vault.open()?);
-        let images = ImageStore::open(&config.image_dir).await.map_err(AgentError::Images)?;
-        let membership = managers.as_ref().map(Managers::membership);
-        let data_path_addr = membership.as_ref().and_then(|membership| membership.data_path_addr);
-        let mut description =
-            describe(config.labels.clone(), config.generic_resources.clone(), data_path_addr);
-        description.hostname.clone_from(&config.hostname);
-        let runtimes = there(&config.runtimes);
-        description.runtimes = runtimes.keys().cloned().collect();
-        let users = config.userns_remap.as_ref().map(|remapping| users_in(Path::new("/etc"), remapping));
-        let users = users.transpose().map_err(AgentError::Users)?;
-        let node_id = membership.as_ref().map_or(engine_id, |membership| membership.node);
-        let mut network = network_config(config, node_id, engine_id);
-        network.wireguard_program.clone_from(&config.program);
-        network.mtu = config.mtu;
-        // On outside a cluster, as in Docker.
-        network.node_access.enabled = membership.as_ref().is_none_or(|membership| membership.node_access);
-        // Also closed on a worker, which serves blobs there.
-        let cluster_listener =
-            membership.and_then(|membership| membership.listen_addr.parse::<SocketAddr>().ok());
-        network.node_access.daemon_listeners =
-            node.api_listeners.iter().copied().chain(cluster_listener).collect();
-        network.node_access.metrics_listener = node.metrics_listener;
-        let worker_config = WorkerConfig {
-            data_dir: config.data_dir.clone(),
-            data_key,
-            description,
-            insecure_registries: config.insecure_registries.clone(),
-            registry_mirrors: config.registry_mirrors.clone(),
-            shim_program: config.program.clone(),
-            runtimes,
-            device_folders: config.cdi_spec_dirs.clone(),
-            users,
-            disk_marks: config.disk_marks,
-            log: config.log.clone(),
-            sockets: config.sockets(),
-            network,
-            dns: config.dns.clone(),
-            container_defaults: config.container_defaults.clone(),
-            bridge_subnet: config.bridge_subnet,
-            is_daemon_start: !node.engine.has_run.load(Ordering::Relaxed),
-        };
-        let facilities = Facilities {
-            images: images.clone(),
-            cluster_images: managers.is_some().then(|| node.distribution.handle()),
-            build_cache: Some(node.build_cache.reclaimer()),
-            events: node.events().clone(),
-            connector: managers.map(|managers| Arc::new(managers) as Arc<dyn Connector>),
-            tunnel_keys: Arc::new(node.identity.clone()),
-            builtin: node.builtin_connections.clone(),
-            jitter: Box::new(|| {
-                let mut bytes = [0; 4];
-                // Without randomness there is no jitter, and the back-off still backs off.
-                getrandom::fill(&mut bytes).map_or(0, |()| u32::from_ne_bytes(bytes))
-            }),
-        };
+        let (worker_config, mut facilities) =
+            configure(node, engine_id, managers.as_ref().map(Managers::membership)).await?;
+        facilities.cluster_images = managers.is_some().then(|| node.distribution.handle());
+        facilities.connector = managers.map(|managers| Arc::new(managers) as Arc<dyn Connector>);
+        let (config, images) = (&node.config, facilities.images.clone());
         let worker = Worker::open(worker_config, facilities).await.map_err(AgentError::Worker)?;
         // Again, for containers that were still starting when the last daemon ended.
         drop(config.remount_sockets());
@@ -239,6 +188,70 @@ impl Agent {
         self.handle.clear().await;
         self.stop().await;
     }
+}
+
+/// Returns the settings of a worker, and its facilities without those that need a manager.
+pub(super) async fn configure(
+    node: &Node,
+    engine_id: NodeId,
+    membership: Option<Membership>,
+) -> Result<(WorkerConfig, Facilities), NodeError> {
+    let (config, data_key) = (node.config.as_ref(), node.vault.open()?);
+    let images = ImageStore::open(&config.image_dir).await.map_err(AgentError::Images)?;
+    let data_path_addr = membership.as_ref().and_then(|membership| membership.data_path_addr);
+    let mut description = describe(config.labels.clone(), config.generic_resources.clone(), data_path_addr);
+    description.hostname.clone_from(&config.hostname);
+    let runtimes = there(&config.runtimes);
+    description.runtimes = runtimes.keys().cloned().collect();
+    let users = config.userns_remap.as_ref().map(|remapping| users_in(Path::new("/etc"), remapping));
+    let users = users.transpose().map_err(AgentError::Users)?;
+    let node_id = membership.as_ref().map_or(engine_id, |membership| membership.node);
+    let mut network = network_config(config, node_id, engine_id);
+    network.wireguard_program.clone_from(&config.program);
+    network.mtu = config.mtu;
+    // On outside a cluster, as in Docker.
+    network.node_access.enabled = membership.as_ref().is_none_or(|membership| membership.node_access);
+    // Also closed on a worker, which serves blobs there.
+    let cluster_listener =
+        membership.and_then(|membership| membership.listen_addr.parse::<SocketAddr>().ok());
+    network.node_access.daemon_listeners =
+        node.api_listeners.iter().copied().chain(cluster_listener).collect();
+    network.node_access.metrics_listener = node.metrics_listener;
+    let worker_config = WorkerConfig {
+        data_dir: config.data_dir.clone(),
+        data_key,
+        description,
+        insecure_registries: config.insecure_registries.clone(),
+        registry_mirrors: config.registry_mirrors.clone(),
+        shim_program: config.program.clone(),
+        runtimes,
+        device_folders: config.cdi_spec_dirs.clone(),
+        users,
+        disk_marks: config.disk_marks,
+        log: config.log.clone(),
+        sockets: config.sockets(),
+        network,
+        dns: config.dns.clone(),
+        container_defaults: config.container_defaults.clone(),
+        bridge_subnet: config.bridge_subnet,
+        reboot_command: config.reboot_command.clone(),
+        is_daemon_start: !node.engine.has_run.load(Ordering::Relaxed),
+    };
+    let facilities = Facilities {
+        images,
+        cluster_images: None,
+        build_cache: Some(node.build_cache.reclaimer()),
+        events: node.events().clone(),
+        connector: None,
+        tunnel_keys: Arc::new(node.identity.clone()),
+        builtin: node.builtin_connections.clone(),
+        jitter: Box::new(|| {
+            let mut bytes = [0; 4];
+            // Without randomness there is no jitter, and the back-off still backs off.
+            getrandom::fill(&mut bytes).map_or(0, |()| u32::from_ne_bytes(bytes))
+        }),
+    };
+    Ok((worker_config, facilities))
 }
 
 /// Returns the settings of the node's network. Outside a cluster, the node ID is the engine ID.

@@ -226,6 +226,7 @@ fn first_objects(
         last_vni: 0,
         let_go: Default::default(),
         rebalancing_since: None,
+        reboots: None,
         people: Default::default(),
         backups: Backups { key: BackupKey::new_secret(), last_at: None },
         generation: Default::default(),

@@ -27,14 +27,14 @@ mod locked;
 mod manager_channel;
 pub(crate) mod manager_rediscovery;
 mod moved;
+mod offline;
 mod refound;
 pub(crate) mod replicas;
 pub(crate) mod role_reconciler;
 mod roles;
 mod services;
+mod shutdown;
 mod takeover;
-#[cfg(test)]
-mod testing;
 mod transition;
 
 use crate::{

@@ -31,7 +31,8 @@ pub fn role(text: &str) -> Result<wire::Role, ChoiceError> {
 
 /// Whether tasks are moved: `off` or `gradual`.
 pub fn rebalance(text: &str) -> Result<wire::rebalance::Mode, ChoiceError> {
-    one_of(text, &[("off", wire::rebalance::Mode::Off), ("gradual", wire::rebalance::Mode::Gradual)])
+    use wire::rebalance::Mode;
+    one_of(text, &[("replicas", Mode::Replicas), ("gradual", Mode::Gradual), ("off", Mode::Off)])
 }
 
 /// `none`, `on-failure` or `any`.

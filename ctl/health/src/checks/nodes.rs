@@ -16,6 +16,10 @@ use proto::{
     shell::quote_if_needed,
     wire::{Availability, Node, NodeState},
 };
+use std::collections::BTreeSet;
+
+/// How long a node that was shut down in order may be away without an alert.
+const REBOOT_GRACE_MS: i64 = 600_000;
 
 pub(crate) fn quorum(nodes: &[Node]) -> Check {
     let managers: Vec<_> = nodes.iter().filter_map(|node| Some((node, node.manager.as_ref()?))).collect();
@@ -62,6 +66,10 @@ pub(crate) fn check(observed: &Observed, now_ms: i64) -> Check {
             count => summary += &format!(", {count} {word}"),
         }
     }
+    if let Some(round) = observed.reboots.as_ref().filter(|round| round.ended_at.is_none()) {
+        let current = nodes.iter().find(|node| node.id == round.current_node_id).map_or("nodes", hostname);
+        summary += &format!("; rebooting {current}, {} to follow", round.pending_node_ids.len());
+    }
     if nodes.iter().any(is_held) {
         summary += "; the upgrade awaits 'shoal swarm upgrade --finalize'";
     }
@@ -70,6 +78,16 @@ pub(crate) fn check(observed: &Observed, now_ms: i64) -> Check {
         summary += &format!("; no measurements from {}", observed.signals.silent_node_ids.len());
     }
     Check::new(summary, problems)
+}
+
+/// Returns the subjects of the nodes that were shut down in order, and may still return from a reboot.
+pub(crate) fn rebooting(observed: &Observed, now_ms: i64) -> BTreeSet<String> {
+    let is_rebooting = |node: &&Node| {
+        let since = node.status.as_ref().map_or(0, |status| status.since);
+        node.description.as_ref().is_some_and(|it| it.is_shutting_down)
+            && (is_ready(node) || now_ms - since < REBOOT_GRACE_MS)
+    };
+    observed.nodes.iter().filter(is_rebooting).map(|node| Object::node(node).subject()).collect()
 }
 
 fn lost(node: &Node, now_ms: i64) -> Problem {

@@ -3,6 +3,7 @@
 mod checks;
 mod incidents;
 mod node_loss;
+mod reboots;
 mod signals;
 mod sources;
 

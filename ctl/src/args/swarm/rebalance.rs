@@ -5,11 +5,13 @@ use clap::Args;
 /// Mode and rate limits of automatic rebalancing.
 #[derive(Debug, Default, Args)]
 pub struct RebalanceSettings {
-    /// Automatically move tasks to nodes that run fewer, such as new nodes: off or gradual [default: off]
+    /// Automatically move tasks to nodes that run fewer: replicas, gradual or off [default: replicas]
     ///
     /// Rebalancing spreads tasks as the scheduler would and respects constraints, volumes and
-    /// --min-available. A task keeps serving until its replacement is ready, even in stop-first services,
-    /// unless the two cannot run at the same time. 'shoal swarm rebalance --dry-run' shows which tasks would
+    /// --min-available. 'replicas' moves only services with several replicas, in their update order, after a
+    /// node has returned or joined. 'gradual' moves any replicated service at any time, within the limits of
+    /// the other --rebalance options; a task then keeps serving until its replacement is ready, even in
+    /// stop-first services, unless the two cannot run at the same time. 'shoal swarm rebalance --dry-run' shows which tasks would
     /// move, which would be stopped first and which cannot move. Use 'shoal service update --rebalance=false'
     /// for services that must never run two instances at once.
     #[arg(long, value_name = "MODE")]

@@ -7,6 +7,7 @@ mod inspect;
 mod ls;
 pub mod own_name;
 mod ps;
+mod reboot;
 mod rm;
 mod role;
 mod switchover;
@@ -25,6 +26,7 @@ pub async fn run(session: &Session, command: NodeCommand) -> Result<(), CliError
         NodeCommand::Ps(args) => ps::run(session, args).await,
         NodeCommand::Add(args) => add::run(session, args).await,
         NodeCommand::Drain(args) => drain::run(session, args).await,
+        NodeCommand::Reboot(args) => reboot::run(session, args).await,
         NodeCommand::Update(args) => update::run(session, args).await,
         NodeCommand::Promote(args) => role::promote(session, args).await,
         NodeCommand::Demote(args) => role::demote(session, args).await,

@@ -86,6 +86,8 @@ fn obstacle(node: &Node) -> Option<&'static str> {
         Some("is down")
     } else if node.spec.availability == Availability::Drain {
         Some("is drained")
+    } else if node.is_shutting_down() {
+        Some("is shutting down")
     } else if !node.has_registered() {
         Some("has not registered yet")
     } else {

@@ -21,12 +21,16 @@ use crate::{
     decision::unchanged,
     moment::Moment,
     orchestrator::{must_leave, replace},
-    queries::{budget::Budget, followers, slots::SlotTasks, taints},
+    queries::{budget::Budget, dependencies::dependents, followers, slots::SlotTasks, taints},
     scope::Scope,
-    state::{Change, State, derived::services::slot_spec},
+    state::{
+        Change, State,
+        derived::{services::slot_spec, tasks::holds_node},
+    },
 };
 use proto::model::{
     Availability, DesiredState, IdSource, Node, RolloutOrder, Service, ServiceMode, Task, TaskState,
+    Timestamp, stack::DEPENDENTS_WAIT,
 };
 
 /// Replaces tasks that have to leave their nodes.
@@ -63,15 +67,25 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn
         for slot in slots.iter().filter(|slot| has_to_move(state, service, slot)) {
             decision.wait(service.id, slot.key);
             let runs = slot.live().any(|task| task.status.state == TaskState::Running);
-            if runs && room == 0 {
-                continue;
-            }
             let mut services = state.followers_of(&service.spec).into_iter().chain([service]);
             let order = if services.any(|it| has_data(state, it, slot)) {
                 RolloutOrder::StopFirst
             } else {
                 config.order
             };
+            // A host that shuts down does not wait, and starting first costs no capacity.
+            let is_urgent = order == RolloutOrder::StartFirst
+                && slot.live().any(|task| node_of(state, task).is_some_and(Node::is_shutting_down));
+            if runs && room == 0 && !is_urgent {
+                continue;
+            }
+            if let Some(at) =
+                slot.live().filter_map(|task| dependents_stop_by(state, service, task, moment)).max()
+            {
+                decision.lacking.insert(service.id);
+                decision.wake(at);
+                continue;
+            }
             let budget = budget.get_or_insert_with(|| Budget::of(state, service));
             let Some(serving) = budget.grant(state, slot, order) else { continue };
             let (mut changes, task) = replace(state, service, slot, order, now, ids);
@@ -149,14 +163,25 @@ fn is_moving(state: &State, slot: &SlotTasks<'_>) -> bool {
 }
 
 fn is_drained(state: &State, task: &Task) -> bool {
-    let node = task.node.and_then(|node| state.node(node));
-    drain_of(state, task).is_some() || node.is_some_and(|node| taints::expels(node, &task.spec.task))
+    node_of(state, task).is_some_and(|node| node.is_vacating() || taints::expels(node, &task.spec.task))
+}
+
+/// Returns until when a task on a drained node waits for the tasks there that depend on it, if any are left.
+fn dependents_stop_by(state: &State, service: &Service, task: &Task, moment: Moment) -> Option<Timestamp> {
+    let node = drain_of(state, task).filter(|_| state.has_planned_reboots())?;
+    let until =
+        Some(moment.due(node.updated_at + DEPENDENTS_WAIT, DEPENDENTS_WAIT)).filter(|&at| at > moment.now)?;
+    let mut tasks = dependents(state, service).flat_map(|other| state.tasks_of(other.id));
+    tasks.any(|it| it.node == task.node && holds_node(it) && must_leave(state, it)).then_some(until)
+}
+
+fn node_of<'a>(state: &'a State, task: &Task) -> Option<&'a Node> {
+    state.node(task.node?).map(AsRef::as_ref)
 }
 
 /// The task's node, if it is being drained.
 fn drain_of<'a>(state: &'a State, task: &Task) -> Option<&'a Node> {
-    let node = task.node.and_then(|node| state.node(node))?;
-    (node.spec.availability == Availability::Drain).then_some(node)
+    node_of(state, task).filter(|node| node.spec.availability == Availability::Drain)
 }
 
 #[cfg(test)]

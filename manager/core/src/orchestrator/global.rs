@@ -81,6 +81,7 @@ pub(super) fn may_fill(state: &State, node: &Node, service: &Service) -> bool {
     accepts(node, service)
         || !spec.task.edge
             && (node.status.state, node.spec.availability) == (NodeState::Ready, Availability::Active)
+            && !node.is_shutting_down()
             && placement::suits(node, &spec.task)
             && slots::last_node(state, service.id, slot, version).is_some()
 }

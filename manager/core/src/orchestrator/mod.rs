@@ -28,6 +28,7 @@ mod host_ports;
 pub mod job;
 pub mod replicated;
 pub mod restart;
+pub mod shutdown;
 mod single_writer;
 mod spare_capacity;
 mod standby;
@@ -65,6 +66,7 @@ pub(crate) fn must_leave(state: &State, task: &Task) -> bool {
     match node.spec.availability {
         _ if node.status.state == NodeState::Down => false,
         Availability::Drain => !awaits_switchover(state, &task.spec, task.slot, node),
+        _ if node.is_shutting_down() && shutdown::moves(state, task) => true,
         Availability::Active => {
             placement::first_unmet(node, &task.spec.task.constraints).is_some()
                 || expels(node, &task.spec.task)
@@ -77,6 +79,7 @@ pub(crate) fn must_leave(state: &State, task: &Task) -> bool {
 pub(crate) fn takes_tasks(node: &Node) -> bool {
     node.status.state == NodeState::Ready
         && node.spec.availability == Availability::Active
+        && !node.is_shutting_down()
         && placement::pressure(node).is_none()
 }
 

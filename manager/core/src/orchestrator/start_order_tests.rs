@@ -88,3 +88,34 @@ fn a_task_names_its_dependency_while_it_waits() {
     assert_eq!(messages_after(29), [None, Some(expected.to_owned())]);
     assert_eq!(messages_after(2), [None, None]);
 }
+
+fn stopping(harness: &TestHarness, services: [ServiceId; 2]) -> [bool; 2] {
+    services.map(|id| harness.live(id).iter().all(|task| task.status.state != TaskState::Running))
+}
+
+#[test]
+fn a_drain_and_a_removal_stop_a_dependency_after_its_dependents_or_after_30_seconds() {
+    for (removes, hangs) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (mut harness, node, [db, app]) = shop(service("app"));
+        let task = harness.live(app).remove(0);
+        if removes {
+            let stack = harness.state.stacks().next().unwrap().clone();
+            let removed = crate::requests::stack::remove(&harness.state, &stack, harness.now).unwrap();
+            harness.apply(&removed.transaction);
+        } else {
+            let now = harness.now;
+            harness.edit_node(node, |node| node.updated_at = now);
+            harness.drain(node);
+        }
+        harness.pass();
+        assert_eq!(stopping(&harness, [db, app]), [false, true], "{removes}");
+        if hangs {
+            harness.now = harness.now + Duration::from_secs(30);
+            harness.hear_all();
+        } else {
+            harness.report(&task, TaskState::Shutdown);
+        }
+        (0..2).for_each(|_| drop(harness.pass()));
+        assert_eq!(stopping(&harness, [db, app]), [true, true], "{removes} {hangs}");
+    }
+}

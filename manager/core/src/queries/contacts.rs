@@ -14,6 +14,8 @@ use std::{
 pub struct Liveness {
     /// Since when this manager has been the leader.
     pub leader_since: Timestamp,
+    /// The leader's node.
+    pub leader: Option<NodeId>,
     /// The last contact with each node that has had one. Passes share the map while it is unchanged.
     pub contacts: Arc<BTreeMap<NodeId, Contact>>,
     /// The reachable Raft members, including this one.

@@ -7,8 +7,12 @@ use crate::state::{
 };
 use proto::model::{
     Name, RolloutState, Service, ServiceId, ServiceSpec, Stack, StackCondition, StackDependency, StackSpec,
+    stack::stack_of,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// Returns the services that may not start yet, each with a message that names its unmet dependencies.
 pub fn waiting(state: &State) -> BTreeMap<ServiceId, String> {
@@ -58,6 +62,30 @@ pub(crate) fn is_owner(spec: &ServiceSpec, dependency: &StackDependency) -> bool
 pub fn is_step(spec: &StackSpec, service: &Name) -> bool {
     let mut dependencies = spec.services.iter().flat_map(|one| &one.depends_on);
     dependencies.any(|it| it.condition == StackCondition::Completed && it.service == *service)
+}
+
+/// Returns the names of the services that a service of a stack depends on, at any depth.
+pub fn names_of_dependencies<'a>(state: &'a State, spec: &ServiceSpec) -> BTreeSet<&'a str> {
+    let all = state.stack_with(spec).into_iter().flat_map(|stack| dependencies(&stack.spec, &spec.name));
+    all.map(|it| it.service.as_str()).collect()
+}
+
+/// Returns the services that depend on a service at any depth, also those that are being removed. Its followers stop with it.
+pub(crate) fn dependents<'a>(
+    state: &'a State,
+    service: &'a Service,
+) -> impl Iterator<Item = &'a Arc<Service>> {
+    let name = &service.spec.name;
+    let depends = move |stack: &Stack, other: &Service| {
+        stack_of(&other.spec.labels) == Some(stack.spec.name.as_str())
+            && other.spec.task.follows.as_ref().is_none_or(|follows| follows.owner != *name)
+            && dependencies(&stack.spec, &other.spec.name).iter().any(|it| it.service == *name)
+    };
+    let is_needed = move |stack: &&Stack| {
+        stack.spec.services.iter().flat_map(|it| &it.depends_on).any(|it| it.service == *name)
+    };
+    let stack = state.stack_with(&service.spec).filter(is_needed);
+    stack.into_iter().flat_map(move |stack| state.services().filter(move |other| depends(stack, other)))
 }
 
 /// Returns the direct and transitive dependencies of a service, nearest first.

@@ -11,7 +11,7 @@
 
 use super::{budget::serves, placement};
 use crate::state::{State, derived::tasks::is_live};
-use proto::model::{Availability, Node, NodeState, Service, TaskSpec};
+use proto::model::{Node, NodeState, Service, TaskSpec};
 use std::cell::OnceCell;
 
 /// Returns whether a node can run a proxy and meets the constraints.
@@ -34,7 +34,7 @@ impl<'a> ProxyNodes<'a> {
 
     /// Returns whether a node should run a proxy.
     pub fn includes(&self, node: &Node) -> bool {
-        let is_undrained = |node: &Node| node.spec.availability != Availability::Drain;
+        let is_undrained = |node: &Node| !node.is_vacating();
         let any_undrained = || self.state.nodes().any(|node| is_undrained(node) && self.is_candidate(node));
         self.is_candidate(node) && (is_undrained(node) || !*self.has_undrained.get_or_init(any_undrained))
     }

@@ -48,6 +48,14 @@ pub(crate) fn was_killed_on_device(state: &State, task: &Task) -> bool {
         && groups.any(|it| it.volumes.keys().any(|name| Mounter::of(state, task, node).mounts(name)))
 }
 
+/// Returns whether a switchover is under way, or a current standby is available for one.
+pub(crate) fn can_switch_over(state: &State, group: &Group) -> bool {
+    let standby = group.pair.members().find(|member| *member != group.pair.primary);
+    group.is_switching
+        || matches!(group.pair.phase, Phase::InSync(_) | Phase::Handover(_))
+            && standby.is_some_and(|member| is_available(state, member.node))
+}
+
 /// Returns whether a slot runs on a drained node until a switchover stops it, because that is the primary of its data. It thus
 /// outlasts a switchover that fails. A deadline ends this.
 pub(crate) fn awaits_switchover(state: &State, spec: &ServiceSpec, slot: SlotKey, node: &Node) -> bool {

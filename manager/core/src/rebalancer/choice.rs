@@ -117,7 +117,8 @@ impl<'a> Nodes<'a> {
         let mut found = Vec::new();
         for (gain, from, tasks) in self.relieve(ahead, service, &on_nodes) {
             let until = |task: &&Task| pace.service_at(service.id).max(pace.task_at(task));
-            match tasks.iter().rev().find(|task| until(task).is_none()) {
+            let may_move = |task: &Task| pace.arrivals.as_ref().is_none_or(|it| it.may_move(task));
+            match tasks.iter().rev().find(|task| until(task).is_none() && may_move(task)) {
                 Some(task) => found.push(Candidate { gain, service: service.id, slot: task.slot, from }),
                 None => *waits_until = tasks.iter().filter_map(until).chain(*waits_until).min(),
             }

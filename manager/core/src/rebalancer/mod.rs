@@ -19,8 +19,9 @@
 //!
 //! The replacement is made as the enforcer makes one, and the handover goes on from there. Tasks are moved while the cluster's
 //! settings say so, gently (`pace`), or because a person asked for it: then without a pause until nothing is left to move.
-//! `plan` tells which moves that would be.
+//! `plan` tells which moves that would be. By default, only replicas move, and only to a node that has just arrived (`arrivals`).
 
+mod arrivals;
 mod choice;
 mod measure;
 mod order;
@@ -42,12 +43,16 @@ use crate::{
     queries::contacts::Liveness,
     state::{State, Transaction},
 };
+use arrivals::Arrivals;
 use choice::{Candidate, Movable, Nodes, Options, Rank};
 pub use measure::imbalance;
 use measure::taken_over;
+pub use pace::REPLICA_MOVES;
 use pace::{Pace, asked_for};
 pub use plan::{MOVES_MAX, Plan, made_since, plan};
-use proto::model::{Cluster, IdSource, NodeId, Rebalance, ServiceId, SlotKey, TaskId, Timestamp};
+use proto::model::{
+    Cluster, IdSource, NodeId, Rebalance, RebalanceMode, ServiceId, SlotKey, TaskId, Timestamp,
+};
 pub use request::{RebalanceError, begin, stop};
 use std::collections::BTreeMap;
 use trial::Trial;
@@ -153,7 +158,13 @@ impl Search {
             decision.wake(until);
             return decision;
         }
-        let pace = Pace::new(settings, state, moment);
+        let is_default = cluster.rebalancing_since.is_none() && settings.mode == RebalanceMode::Replicas;
+        let arrivals = is_default.then(|| Arrivals::of(state, moment));
+        arrivals.iter().filter_map(|it| it.next_at).for_each(|at| decision.wake(at));
+        if arrivals.as_ref().is_some_and(|it| it.is_empty() || !state.has_planned_reboots()) {
+            return decision;
+        }
+        let pace = Pace::new(settings, arrivals, state, moment);
         pace.ends_at().into_iter().for_each(|at| decision.wake(at));
         let most = pace.at_once();
         if most == 0 {
@@ -211,7 +222,7 @@ fn next(
     let mut left: BTreeMap<Rank, Candidate> = candidates.iter().map(|one| (one.rank(), *one)).collect();
     let (mut found, mut begun) = (Vec::new(), BTreeMap::<ServiceId, usize>::new());
     while let Some((_, candidate)) = left.pop_first() {
-        let Some(one) = trial.of(&candidate, &nodes.places, ids) else { continue };
+        let Some(one) = trial.of(&candidate, &nodes.places, pace, ids) else { continue };
         if !trial.begin(&one) {
             break;
         }

@@ -1,6 +1,6 @@
 //! How fast tasks are moved.
 
-use super::choice::is_at_rest;
+use super::{arrivals::Arrivals, choice::is_at_rest};
 use crate::{moment::Moment, queries::slots::SlotTasks, state::State};
 use proto::model::{Cluster, Rebalance, RebalanceMode, Service, ServiceId, SlotKey, Task, Timestamp};
 use std::{
@@ -11,13 +11,18 @@ use std::{
 /// How long others wait for a task that was moved and does not come to run.
 const MOVE_TIME_MAX: Duration = Duration::from_secs(600);
 
-/// The pace that the cluster's settings ask for; `None` if nothing is moved. A person who asks for moves waits for them, so there are
-/// no pauses between these.
+/// The number of concurrent moves in the default mode.
+pub const REPLICA_MOVES: u32 = 8;
+
+/// Returns the pace of the cluster's settings, or `None` if nothing is moved. Only gradual moves have pauses between them.
 pub(super) fn asked_for(cluster: &Cluster) -> Option<Rebalance> {
     let settings = cluster.spec.rebalance;
     match (cluster.rebalancing_since, settings.mode) {
         (Some(_), _) => Some(without_pauses(settings)),
         (None, RebalanceMode::Gradual) => Some(settings),
+        (None, RebalanceMode::Replicas) => {
+            Some(Rebalance { moves: REPLICA_MOVES, ..without_pauses(settings) })
+        }
         (None, RebalanceMode::Off) => None,
     }
 }
@@ -32,17 +37,24 @@ pub(super) struct Pace {
     settings: Rebalance,
     recent: Recent,
     moment: Moment,
+    /// Set in the default mode, which moves only replicas, and only to these nodes.
+    pub arrivals: Option<Arrivals>,
 }
 
 impl Pace {
     /// What the settings leave to be moved.
-    pub fn new(settings: Rebalance, state: &State, moment: Moment) -> Self {
-        Self { settings, recent: Recent::of(state, moment), moment }
+    pub fn new(settings: Rebalance, arrivals: Option<Arrivals>, state: &State, moment: Moment) -> Self {
+        Self { settings, recent: Recent::of(state, moment), moment, arrivals }
     }
 
     /// Nothing is waited for.
     pub fn unhurried(moment: Moment) -> Self {
-        Self { settings: without_pauses(Rebalance::default()), recent: Recent::default(), moment }
+        Self {
+            settings: without_pauses(Rebalance::default()),
+            recent: Recent::default(),
+            moment,
+            arrivals: None,
+        }
     }
 
     /// Whether no move is under way.
@@ -63,6 +75,9 @@ impl Pace {
 
     /// The same of one service: no more of its tasks are on the move than an update replaces at the same time.
     pub fn at_once_of(&self, service: &Service) -> usize {
+        if self.arrivals.is_some() && service.replicas() < Some(2) {
+            return 0;
+        }
         let under_way = self.recent.under_way.iter().filter(|(moved, _)| *moved == service.id).count();
         let free = match service.spec.update.parallelism {
             0 => usize::MAX,

@@ -43,6 +43,7 @@ impl<'a> Trial<'a> {
         &self,
         candidate: &Candidate,
         places: &[NodeTasks<'_>],
+        pace: &Pace,
         ids: &mut dyn IdSource,
     ) -> Option<PlannedMove> {
         let (state, now) = (&self.state, self.moment.now);
@@ -59,11 +60,14 @@ impl<'a> Trial<'a> {
         let regret =
             |state: &State, place: &NodeTasks<'_>| scheduler::regret(state, service, slot.key, place.node);
         let is_worse = regret(&leaving, from).is_some_and(|was| regret(&leaving, to) > Some(was));
-        if is_worse || has_failed_on(state, service, to.node.id) {
+        let is_closed = pace.arrivals.as_ref().is_some_and(|it| !it.may_move_to(old, to.node.id));
+        if is_worse || is_closed || has_failed_on(state, service, to.node.id) {
             return None;
         }
         // Beside the other one it may be one too many.
-        let order = order::choose(state, service, &slots, regret(state, to).is_some())?;
+        let may_overlap = regret(state, to).is_some()
+            && (pace.arrivals.is_none() || service.spec.update.order == RolloutOrder::StartFirst);
+        let order = order::choose(state, service, &slots, may_overlap)?;
         let serving = Budget::of(state, service).grant(state, &slot, order)?;
         let stops_first = order == RolloutOrder::StopFirst;
         if stops_first {

@@ -124,6 +124,7 @@ impl Reconciler {
         loops.run("features", |state| features::decide(state, now));
         loops.run("root rotation", |state| root_rotation::decide(state, now, liveness.leader_since));
         loops.run("replacement", |state| replacement::decide(state, now, liveness));
+        loops.run("reboots", |state| crate::reboots::decide(state, now, liveness));
         loops.run("taints", |state| taints::decide(state, moment));
         loops.run("edge", |state| routes::decide(state, now, ids));
         loops.run_on("failover", |state, scope| failover::decide(state, scope, moment, ids));
@@ -140,7 +141,7 @@ impl Reconciler {
         loops.run("backups", |state| backups::decide(state, now, liveness, ids));
         loops.run_on("handover", |state, scope| handover::decide(state, scope, moment, start_delayed_until));
         loops.run("releases", |state| releases::decide(state, moment, ids));
-        loops.run("stacks", stacks::decide);
+        loops.run("stacks", |state| stacks::decide(state, moment));
         loops.run_on("allocator", |state, scope| allocator::decide(state, scope, moment));
         loops.run("scheduler", |state| scheduler::decide_again(state, now, liveness, waiting));
         loops.run_on("leases", |state, scope| allocator::leases::decide(state, scope, moment));

@@ -19,7 +19,7 @@ use crate::{
     },
     updater,
 };
-use proto::model::{Cluster, PayloadKind, Service, ServiceSpec, Timestamp};
+use proto::model::{Cluster, PayloadKind, RebalanceMode, Service, ServiceSpec, Timestamp};
 
 /// Error for settings that cannot be applied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,6 +47,14 @@ pub enum SettingsError {
         /// The reason, with the next step.
         reason: String,
     },
+    /// A manager of 0.4 could not read the setting.
+    #[error(
+        "--rebalance off needs feature level 15, below which it is the default: finish the upgrade first"
+    )]
+    RebalanceLevel,
+    /// A manager of 0.4 would drop the setting.
+    #[error("--reboot-window needs feature level 15: finish the upgrade first")]
+    RebootLevel,
     /// A setting needs a DNS zone.
     #[error(transparent)]
     Zone(#[from] dns_zone::ZoneError),
@@ -62,6 +70,12 @@ pub enum SettingsError {
 /// labels updates the affected services in the same transaction.
 pub fn update(state: &State, mut changed: Cluster, now: Timestamp) -> Result<Transaction, SettingsError> {
     check_edge(state, &changed)?;
+    if changed.spec.rebalance.mode == RebalanceMode::Off && !state.has_planned_reboots() {
+        return Err(SettingsError::RebalanceLevel);
+    }
+    if changed.spec.reboot_window.is_some() && !state.has_planned_reboots() {
+        return Err(SettingsError::RebootLevel);
+    }
     let changes_labels = changed.spec.edge.traefik_labels != routes::translates_labels(state);
     changed
         .dns

@@ -491,7 +491,7 @@ fn come_back(state: &State, service: &Service, restored: Service) -> Result<Tran
 
 /// Removes a service, whose tasks are stopped first. Removing it twice is no error.
 pub fn remove(service: &Service, now: Timestamp) -> Transaction {
-    put(service.version, Service { removing: true, rollout: None, updated_at: now, ..service.clone() })
+    put(service.version, crate::state::derived::services::being_removed(service, now))
 }
 
 /// Rejects a user's request to change or remove the edge service.

@@ -48,7 +48,7 @@ pub fn remove_with(
         payloads: Vec::new(),
     };
     for service in stacks::services_of(state, stack) {
-        if !service.removing {
+        if !service.removing && !stacks::has_dependents(state, service) {
             let removal = service::remove(service, now);
             transaction.expect.extend(removal.expect);
             transaction.changes.extend(removal.changes);

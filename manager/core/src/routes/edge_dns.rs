@@ -7,7 +7,7 @@ use crate::{
         derived::{edge_service::edge_service, tasks::is_live},
     },
 };
-use proto::model::{Availability, Node, NodeState, Timestamp, dns_zone::PUBLIC_ADDR_LABEL};
+use proto::model::{Node, NodeState, Timestamp, dns_zone::PUBLIC_ADDR_LABEL};
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, SocketAddr},
@@ -40,7 +40,7 @@ impl EdgeAddresses {
             .filter(|node| node.status.state != NodeState::Down)
             .flat_map(|node| addresses(node))
             .collect();
-        let drained = state.nodes().filter(|node| node.spec.availability == Availability::Drain);
+        let drained = state.nodes().filter(|node| node.is_vacating());
         let drained: BTreeSet<IpAddr> = drained.flat_map(|node| addresses(node)).collect();
         let observed = ready.union(published).map(|address| {
             let is_ready = ready.contains(address);
@@ -127,7 +127,8 @@ mod tests {
     fn a_drained_node_leaves_at_once_but_the_last_address_stays() {
         let mut site = Site::new();
         assert_eq!(site.counts([0]), [2]);
-        site.harness.edit_node(site.nodes[0], |node| node.spec.availability = Availability::Drain);
+        site.harness
+            .edit_node(site.nodes[0], |node| node.spec.availability = proto::model::Availability::Drain);
         assert_eq!(site.counts([1]), [1]);
         site.set_state(0, NodeState::Down);
         site.set_state(1, NodeState::Down);

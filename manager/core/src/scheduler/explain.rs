@@ -64,6 +64,7 @@ pub(super) fn reads_alike(
         Unfit::Down
         | Unfit::Unregistered
         | Unfit::Drained
+        | Unfit::ShuttingDown
         | Unfit::Paused
         | Unfit::Disconnected
         | Unfit::Data
@@ -118,6 +119,7 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
         Unfit::Down => "down".to_owned(),
         Unfit::Unregistered => "not registered yet".to_owned(),
         Unfit::Drained => "drained".to_owned(),
+        Unfit::ShuttingDown => "shutting down".to_owned(),
         Unfit::Paused => "paused".to_owned(),
         Unfit::Disconnected => "disconnected".to_owned(),
         Unfit::Data => {

@@ -63,6 +63,7 @@ pub(super) enum Unfit<'a> {
     Down,
     Unregistered,
     Drained,
+    ShuttingDown,
     Paused,
     Disconnected,
     /// It lacks a volume or host path that the task needs.
@@ -275,6 +276,7 @@ fn state<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
         (NodeState::Ready, _) if need.spec.task.edge || need.spec.task.follows.is_some() => {
             (!room.is_connected).then_some(Unfit::Disconnected)
         }
+        (NodeState::Ready, _) if room.node.is_shutting_down() => Some(Unfit::ShuttingDown),
         (NodeState::Ready, Availability::Drain) if need.ignores_drain => {
             (!room.is_connected).then_some(Unfit::Disconnected)
         }

@@ -7,25 +7,33 @@
 
 use crate::{
     Decision,
-    queries::dependencies::unmet,
+    moment::Moment,
+    queries::dependencies::{dependents, unmet},
     state::{
         Change, Expect, IpamOwner, ObjectId, State,
+        derived::{
+            services::being_removed,
+            tasks::{holds_node, is_lost},
+        },
         invariants::payloads,
         records::volumes::{Owner, VolumeRecord},
     },
     volumes::{check_unneeded, is_defined_by_stack},
 };
 use proto::model::{
-    NetworkId, Payload, PayloadId, Service, ServiceId, Stack, Task,
-    stack::{StackTtl, stack_of},
+    NetworkId, Payload, PayloadId, Service, ServiceId, Stack, Task, TaskState,
+    stack::{DEPENDENTS_WAIT, StackTtl, stack_of},
 };
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Lets services go whose dependencies have come far enough, and forgets networks, secrets, configs and stacks that are to
 /// go and that nothing needs any more.
-pub fn decide(state: &State) -> Decision {
+pub(crate) fn decide(state: &State, moment: Moment) -> Decision {
     let mut decision = Decision::default();
     for stack in state.stacks() {
+        if stack.removing {
+            remove_dependencies(state, stack, moment, &mut decision);
+        }
         let expect = Some(Expect { object: ObjectId::Stack(stack.id), version: stack.version });
         let still = |id: &&ServiceId| {
             let service = state.service(**id).filter(|service| !service.removing);
@@ -53,6 +61,28 @@ pub fn decide(state: &State) -> Decision {
         decision.propose(expect, changes);
     }
     decision
+}
+
+/// Removes the services that the removal of their stack has left to their dependents, once those have stopped.
+fn remove_dependencies(state: &State, stack: &Stack, moment: Moment, decision: &mut Decision) {
+    let deadline = moment.due(stack.updated_at + DEPENDENTS_WAIT, DEPENDENTS_WAIT);
+    for service in services_of(state, stack).filter(|service| !service.removing) {
+        if deadline > moment.now && has_dependents(state, service) {
+            decision.wake(deadline);
+        } else {
+            let expect = Expect { object: ObjectId::Service(service.id), version: service.version };
+            decision
+                .propose(Some(expect), [Change::PutService(Box::new(being_removed(service, moment.now)))]);
+        }
+    }
+}
+
+/// Returns whether a container that depends on a service may be running, so that the service should stop later.
+pub(crate) fn has_dependents(state: &State, service: &Service) -> bool {
+    let mut tasks = dependents(state, service).flat_map(|other| state.tasks_of(other.id));
+    state.has_planned_reboots()
+        && tasks
+            .any(|task| task.status.state >= TaskState::Starting && holds_node(task) && !is_lost(state, task))
 }
 
 /// The services that belong to a stack, those included that are being removed.

@@ -5,7 +5,9 @@ use crate::{
     testing::TestHarness,
 };
 use proto::model::{
-    HealthStatus, Name, Service, Stack, TaskState, TaskStatus, Timestamp, rollout::CanaryStep,
+    HealthStatus, Name, NodeId, Service, ServiceId, Stack, TaskState, TaskStatus, Timestamp,
+    reboots::{HostStatus, Reboot, RebootRound},
+    rollout::CanaryStep,
     variables::VariableUse,
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -41,10 +43,36 @@ fn source() -> Source {
     }
 }
 
+fn host() -> HostStatus {
+    HostStatus { boot_id: "boot".into(), can_reboot: true, needs_reboot: true }
+}
+
+fn reboots() -> RebootRound {
+    let (node, at, serving) = (NodeId::from_bits(15), Timestamp(15), [(ServiceId::from_bits(15), 2)].into());
+    RebootRound {
+        started_at: at,
+        ended_at: Some(at),
+        generation: 15,
+        is_automatic: true,
+        pending: vec![node],
+        current: Some(Reboot { node, boot_id: "boot".into(), since: at, returned_at: Some(at), serving }),
+        done: vec!["w1".into()],
+        errors: vec!["stopped".into()],
+    }
+}
+
 const STEP: CanaryStep = CanaryStep { weight: 25, since: Timestamp(15) };
 
 pub(super) fn add(harness: &mut TestHarness) {
     harness.edit_cluster(|cluster| cluster.spec.data_path.is_encryption_declined = true);
+    harness.edit_cluster(|cluster| {
+        (cluster.reboots, cluster.spec.reboot_window) = (Some(reboots()), "0 3 * * *".parse().ok())
+    });
+    let node = harness.state.nodes().find(|node| node.has_registered()).unwrap().id;
+    harness.edit_node(node, |node| {
+        let description = node.description.as_mut().unwrap();
+        (description.host, description.is_shutting_down) = (Some(host()), true);
+    });
     let mut web = Service::clone(harness.state.service_named(&name("web")).unwrap());
     Arc::make_mut(&mut web.spec).ports[0].is_filtered = true;
     Arc::make_mut(&mut web.spec).update.pause_is_explicit = true;
@@ -75,6 +103,11 @@ pub(super) fn add(harness: &mut TestHarness) {
 
 pub(super) fn assert_present(state: &State) {
     assert!(state.cluster().unwrap().spec.data_path.is_encryption_declined);
+    let cluster = state.cluster().unwrap();
+    assert_eq!((&cluster.reboots, cluster.spec.reboot_window.is_some()), (&Some(reboots()), true));
+    let hosts =
+        state.nodes().filter(|node| node.is_shutting_down()).map(|it| it.description.clone().unwrap().host);
+    assert_eq!(Vec::from_iter(hosts), [Some(host())]);
     let web = state.service_named(&name("web")).unwrap();
     assert!(web.spec.ports[0].is_filtered && web.spec.update.pause_is_explicit);
     assert!(web.rollout.as_ref().unwrap().rolls_back);

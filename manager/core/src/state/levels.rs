@@ -52,6 +52,11 @@ impl State {
         self.has_level(SINGLE_COPY_LEVEL)
     }
 
+    /// Returns whether the cluster's feature level has the handover at shutdown, the stop order, and rebalancing by default.
+    pub fn has_planned_reboots(&self) -> bool {
+        self.has_level(SINGLE_COPY_LEVEL)
+    }
+
     /// Returns whether the cluster's feature level has volume records.
     pub(super) fn records_volumes(&self) -> bool {
         self.has_level(VOLUMES_LEVEL)

@@ -267,6 +267,7 @@ difference! {
             edge: EdgeSpec = "edge settings",
             data_path: DataPathSpec,
             log_retention: LogRetention,
+            reboot_window: Option<proto::model::CronExpression>,
         }
         parts {}
         rest {}

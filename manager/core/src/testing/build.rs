@@ -29,6 +29,7 @@ pub fn cluster() -> Cluster {
         last_vni: 0,
         let_go: Default::default(),
         rebalancing_since: None,
+        reboots: None,
         people: Default::default(),
         backups: Default::default(),
         generation: Default::default(),

@@ -269,6 +269,11 @@ impl TestHarness {
         self.edit_node(node, |node| node.spec.availability = Availability::Drain);
     }
 
+    /// Begins the handover before the shutdown of a node's host.
+    pub fn shut_down(&mut self, node: NodeId) {
+        self.apply(&crate::orchestrator::shutdown::begin(&self.state, node).expect("the node is running"));
+    }
+
     /// Gives a node these taints, as a person would, in the place of those it has.
     pub fn taint(&mut self, id: NodeId, taints: &[&str]) {
         let node = self.state.node(id).expect("the node is there").clone();

@@ -74,7 +74,8 @@ impl<'a> NodeOccupancy<'a> {
         let networks = networks_of(self.state, &task.spec).ok();
         let has_addresses = networks.is_some_and(|all| all.iter().all(|network| self.has_address(network)));
         // A follower runs wherever its owner still does.
-        let is_active = self.node.spec.availability == Availability::Active || task.owner.is_some();
+        let is_active = self.node.spec.availability == Availability::Active && !self.node.is_shutting_down()
+            || task.owner.is_some();
         let is_open = self.node.status.state == NodeState::Ready && is_active;
         let reasons = [
             (!is_open, "takes no tasks"),

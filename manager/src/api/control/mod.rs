@@ -19,6 +19,7 @@ mod one_off;
 mod passwords;
 mod payload_uses;
 mod payloads;
+mod reboots;
 mod registry_logins;
 mod releases;
 mod route_secrets;

@@ -141,6 +141,7 @@ of_others! {
     Network
     Node
     RebalanceResponse
+    RebootNodesResponse
     RemoveNetworkResponse
     RemoveNodeResponse
     RemovePayloadResponse

@@ -167,6 +167,7 @@ control! {
     remove_node(RemoveNodeRequest) -> RemoveNodeResponse;
     list_moves(ListMovesRequest) -> ListMovesResponse;
     rebalance(RebalanceRequest) -> RebalanceResponse;
+    reboot_nodes(RebootNodesRequest) -> RebootNodesResponse;
     create_service(CreateServiceRequest) -> Service;
     list_services(ListServicesRequest) -> ListServicesResponse;
     get_service(GetServiceRequest) -> Service;

@@ -16,10 +16,7 @@ use openraft::{
     network::{RPCOption, RaftNetwork, RaftNetworkFactory},
     raft::AppendEntriesRequest,
 };
-use proto::{
-    model::{Availability, Role},
-    wire::TakeOverRequest,
-};
+use proto::{model::Role, wire::TakeOverRequest};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
@@ -93,7 +90,7 @@ impl LeaderTransfer {
                     id: *id,
                     behind: last.saturating_sub(has.map_or(0, |has| has.index)),
                     reachable: self.voter.network.contacts.within(*id, REACHABLE_TIME),
-                    drained: node.is_some_and(|node| node.spec.availability == Availability::Drain),
+                    drained: node.is_some_and(|node| node.is_vacating()),
                     leaves: node.is_none_or(|node| node.spec.role != Role::Manager),
                 }
             })

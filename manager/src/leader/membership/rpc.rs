@@ -1,4 +1,4 @@
-//! What nodes ask about the group: to be taken in, and to be let go from the cluster.
+//! The RPCs with which a node joins the Raft membership, shuts down, or leaves the cluster.
 
 use super::{Membership, MembershipError};
 use crate::{
@@ -12,12 +12,16 @@ use manager_core::{
         membership::{LEFT, check_demotion, departure, record_of_leaving},
     },
     node_removal::removal,
+    orchestrator::shutdown,
     requests::node::check_volumes,
     state::State,
 };
 use proto::{
     model::{ManagerStatus, Node, NodeState, Role},
-    wire::{JoinGroupRequest, JoinGroupResponse, LeaveRequest, LeaveResponse, membership_server},
+    wire::{
+        HandOverRequest, HandOverResponse, JoinGroupRequest, JoinGroupResponse, LeaveRequest, LeaveResponse,
+        membership_server,
+    },
 };
 use std::future::Future;
 use tonic::{Request, Response, Status};
@@ -43,6 +47,22 @@ impl membership_server::Membership for Membership {
         let newcomer = Newcomer { node, id: raft_id, addr, feature_level };
         to_the_end(async move { this.take_in(newcomer).await }).await?;
         Ok(Response::new(JoinGroupResponse {}))
+    }
+
+    async fn hand_over(
+        &self,
+        request: Request<HandOverRequest>,
+    ) -> Result<Response<HandOverResponse>, Status> {
+        let node = caller_node(&request)?;
+        // Fails without a quorum.
+        self.store.current().await.map_err(of_propose)?;
+        self.note(|state| Ok(shutdown::begin(state, node))).await.map_err(status)?;
+        let state = self.store.snapshot();
+        let manager = state.node(node).filter(|it| it.is_shutting_down()).and_then(|it| it.manager.as_ref());
+        let leads = manager.is_some_and(|it| it.raft_id == self.succession.voter.me);
+        let leadership = (leads && self.succession.has_better()).then(|| "the leadership".to_owned());
+        let remaining = leadership.into_iter().chain(shutdown::remaining(&state, node)).collect();
+        Ok(Response::new(HandOverResponse { remaining }))
     }
 
     async fn leave(&self, request: Request<LeaveRequest>) -> Result<Response<LeaveResponse>, Status> {

@@ -13,6 +13,7 @@ pub(super) const RULES: &[Rule] = &[
     rule("/shoal.v1.Control/RemoveNode", Who::Admin, ServedBy::Leader),
     read("/shoal.v1.Control/ListMoves", Who::Viewer, ServedBy::Leader),
     rule("/shoal.v1.Control/Rebalance", Who::Admin, ServedBy::Leader),
+    rule("/shoal.v1.Control/RebootNodes", Who::Admin, ServedBy::Leader),
     rule("/shoal.v1.Control/CreateService", Who::Operator, ServedBy::Leader).by_stack(),
     read("/shoal.v1.Control/ListServices", Who::Viewer, ServedBy::Leader).by_stack(),
     read("/shoal.v1.Control/GetService", Who::Viewer, ServedBy::Leader).by_stack(),

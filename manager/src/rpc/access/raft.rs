@@ -8,6 +8,7 @@ const MEMBERSHIP_TIME_MAX: Duration = Duration::from_secs(120);
 
 pub(super) const RULES: &[Rule] = &[
     rule("/shoal.v1.Membership/Leave", Who::Node, ServedBy::Leader).within(MEMBERSHIP_TIME_MAX),
+    rule("/shoal.v1.Membership/HandOver", Who::Node, ServedBy::Leader),
     rule("/shoal.v1.Membership/JoinGroup", Who::Manager, ServedBy::Leader).within(MEMBERSHIP_TIME_MAX),
     rule("/shoal.v1.Raft/Append", Who::Manager, ServedBy::Here),
     stream("/shoal.v1.Raft/AppendEach", Who::Manager, ServedBy::Here),

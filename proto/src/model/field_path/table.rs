@@ -185,6 +185,7 @@ fields! {
         AUDIT_SIZE: "audit_bytes", "--audit-size";
         BACKUP_INTERVAL: "backup_interval_ms", "--backup-interval";
         BACKUPS_KEPT: "backups_kept", "--backups-kept";
+        REBOOT_WINDOW: "reboot_window", "--reboot-window";
         REPLACE_MANAGERS_AFTER: "replace_managers_after_ms", "--replace-managers-after";
         BUILD_CONSTRAINT: "build_constraints.list", "--build-constraint";
         DEFAULT_STRATEGY: "strategy", "--strategy";

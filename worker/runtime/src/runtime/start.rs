@@ -249,7 +249,7 @@ impl Runtime {
             log: start.log.clone(),
             log_attributes: start.log_attributes.clone(),
             stop_signal: start.stop_signal,
-            shutdown: start.shutdown,
+            shutdown: start.shutdown.clone(),
             staged,
             mounts,
             init: start.init,

@@ -112,6 +112,17 @@ fn a_drain_switches_over_and_the_drained_standby_is_replaced_later() {
 }
 
 #[test]
+fn a_shutdown_waits_for_the_switchover() {
+    let mut cluster = Cluster::replicated(db());
+    let remaining =
+        |cluster: &Cluster| crate::orchestrator::shutdown::remaining(&cluster.harness.state, id(1));
+    cluster.harness.shut_down(id(1));
+    assert_eq!(remaining(&cluster), [format!("volume {DATA}")]);
+    cluster.settle();
+    assert_eq!((cluster.members(), cluster.runs_on(), remaining(&cluster)), (vec![2, 1], Some(2), vec![]));
+}
+
+#[test]
 fn a_task_runs_on_its_drained_primary_until_the_standby_can_take_over() {
     for stops_first in [false, true] {
         let mut cluster = Cluster::replicated(db());

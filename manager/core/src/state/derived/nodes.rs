@@ -1,7 +1,7 @@
 //! The name and availability of a node.
 
 use crate::state::State;
-use proto::model::{Availability, Node, NodeId, NodeState};
+use proto::model::{Node, NodeId, NodeState};
 
 /// Returns a node's hostname, or its ID until that is known.
 pub(crate) fn name_of(node: &Node) -> String {
@@ -16,9 +16,7 @@ pub(crate) fn hostname(state: &State, node: NodeId) -> String {
     current.or_else(recorded).filter(|name| !name.is_empty()).cloned().unwrap_or_else(|| node.to_string())
 }
 
-/// Returns whether a node is a member that is neither down nor drained.
+/// Returns whether a node is a member that is not down, drained or shutting down.
 pub(crate) fn is_available(state: &State, node: NodeId) -> bool {
-    state
-        .node(node)
-        .is_some_and(|it| it.status.state == NodeState::Ready && it.spec.availability != Availability::Drain)
+    state.node(node).is_some_and(|it| it.status.state == NodeState::Ready && !it.is_vacating())
 }

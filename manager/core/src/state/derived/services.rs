@@ -1,7 +1,9 @@
 //! The spec that each slot of a service runs, its networks, and its spare replicas.
 
 use crate::state::State;
-use proto::model::{Network, PreviousSpec, RolloutReason, RolloutState, Service, ServiceSpec, SlotKey};
+use proto::model::{
+    Network, PreviousSpec, RolloutReason, RolloutState, Service, ServiceSpec, SlotKey, Timestamp,
+};
 use std::sync::Arc;
 
 /// Returns the spec and the task version for a slot's next task.
@@ -73,4 +75,9 @@ pub(crate) fn spare(state: &State, service: &Service) -> Option<usize> {
 pub fn uses_network(network: &Network, spec: &ServiceSpec) -> bool {
     let attaches = spec.task.attachments.iter().any(|it| it.network == network.id);
     attaches || (network.spec.ingress && spec.uses_ingress_network())
+}
+
+/// Returns a service as it is stored from the start of its removal.
+pub(crate) fn being_removed(service: &Service, now: Timestamp) -> Service {
+    Service { removing: true, rollout: None, updated_at: now, ..service.clone() }
 }

@@ -1,19 +1,22 @@
-//! A node for unit tests.
+//! A node that reads its data directory, and never becomes active in a cluster.
 
 use super::{Node, Parts, Services};
 use crate::config::DaemonConfig;
 use futures::future::BoxFuture;
 use manager::leader::image_watch::LookUp;
-use std::{path::Path, sync::Arc};
+use std::sync::Arc;
 use tonic::service::Routes;
 
 impl Node {
-    /// Creates a node with default settings that must not become active in a cluster.
-    pub(crate) fn offline(data_dir: &Path) -> Self {
-        Self::new(
-            DaemonConfig { data_dir: data_dir.to_owned(), ..DaemonConfig::default() },
-            Arc::new(Offline),
-        )
+    /// Creates a node that must not become active in a cluster.
+    pub(crate) fn offline_with(config: DaemonConfig) -> Self {
+        Self::new(config, Arc::new(Offline))
+    }
+
+    /// Like [`Self::offline_with`], with default settings.
+    #[cfg(test)]
+    pub(crate) fn offline(data_dir: &std::path::Path) -> Self {
+        Self::offline_with(DaemonConfig { data_dir: data_dir.to_owned(), ..DaemonConfig::default() })
     }
 }
 

@@ -1,0 +1,63 @@
+//! The node's part in its host's shutdown: the handover, and the DNS servers of containers that stop after the daemon.
+
+use super::{Node, NodeError, agent};
+use crate::managers::Managers;
+use proto::wire::{HandOverRequest, membership_client::MembershipClient};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout_at};
+use tonic::Status;
+use tracing::{info, warn};
+use worker::DnsOnly;
+
+/// The limit of the handover. Providers give as little as 30 seconds' notice, and databases need the rest.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time without a response from a leader after which the cluster counts as having no quorum.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(4);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl Node {
+    /// Has other nodes take over this one's work, as far as the time allows.
+    pub(crate) async fn hand_over(&self) {
+        if let Some(agent) = self.running_engine() {
+            agent.set_host_stopping();
+        }
+        let Some(parts) = self.active_parts() else { return };
+        let started = Instant::now();
+        let (mut responded, mut remaining) = (started, None);
+        loop {
+            let deadline = (started + HANDOVER_TIMEOUT).min(responded + LEADER_TIMEOUT);
+            match timeout_at(deadline, poll(&parts.managers)).await {
+                Ok(Ok(left)) if left.is_empty() => {
+                    return info!(took = ?started.elapsed(), "handover complete");
+                }
+                Ok(Ok(left)) => (responded, remaining) = (Instant::now(), Some(left.join(", "))),
+                Ok(Err(_)) | Err(_) => {}
+            }
+            if Instant::now() >= deadline {
+                break;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        match remaining {
+            Some(remaining) => warn!(remaining, "shutting down before the handover is complete"),
+            None => warn!("shutting down without a handover: no leader accepted it"),
+        }
+    }
+
+    /// Serves DNS to the running containers, in place of a daemon that has exited. Returns `None` if there is no task store.
+    pub(crate) async fn serve_dns_only(&self) -> Result<Option<DnsOnly>, NodeError> {
+        if !self.has_task_store() {
+            return Ok(None);
+        }
+        let membership = self.membership()?;
+        let engine_id = self.engine_id_file.read()?.or(membership.as_ref().map(|it| it.node));
+        let Some(engine_id) = engine_id else { return Ok(None) };
+        let (config, facilities) = agent::configure(self, engine_id, membership).await?;
+        Ok(Some(DnsOnly::open(config, facilities).await.map_err(agent::AgentError::Worker)?))
+    }
+}
+
+async fn poll(managers: &Managers) -> Result<Vec<String>, Status> {
+    let channel = managers.session_channel().ok_or_else(|| Status::unavailable("no session"))?;
+    Ok(MembershipClient::new(channel).hand_over(HandOverRequest {}).await?.into_inner().remaining)
+}
