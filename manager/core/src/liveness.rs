@@ -27,8 +27,8 @@ use crate::{
     state::{Change, Expect, ObjectId, State},
 };
 use proto::model::{
-    AttachedContainer, Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Task, TaskId, TaskState,
-    TaskStatus, Timestamp,
+    AttachedContainer, Cluster, NetworkId, Node, NodeDescription, NodeId, NodeState, NodeStatus, Task,
+    TaskId, TaskState, TaskStatus, Timestamp, reboots::REBOOT_TIMEOUT,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -116,6 +116,7 @@ pub(crate) fn decide(
             Verdict::Down { .. } => {}
         }
         if node.status.state == NodeState::Down {
+            give_up_reboot(node, moment, &mut decision);
             give_up_tasks(state, node, moment, &mut decision);
             let attached = attached.get_or_insert_with(|| state.attached()).remove(&node.id);
             give_up_addresses(node, &attached.unwrap_or_default(), moment, &mut decision);
@@ -200,6 +201,20 @@ pub(crate) fn node_as_seen(node: &Node) -> Expect {
 /// When the tasks of a node that is down count as lost.
 pub(crate) fn lost_at(node: &Node, moment: Moment) -> Timestamp {
     moment.due(node.status.since + ORPHANED_AFTER, ORPHANED_AFTER)
+}
+
+/// Treats a host that has not returned from its shutdown like one that has failed.
+fn give_up_reboot(node: &Node, moment: Moment, decision: &mut Decision) {
+    if !node.is_shutting_down() {
+        return;
+    }
+    let at = moment.due(node.status.since + REBOOT_TIMEOUT, REBOOT_TIMEOUT);
+    if at > moment.now {
+        return decision.wake(at);
+    }
+    let description = node.description.clone().map(|it| NodeDescription { is_shutting_down: false, ..it });
+    decision
+        .propose(Some(node_as_seen(node)), [Change::PutNode(Box::new(Node { description, ..node.clone() }))]);
 }
 
 fn give_up_tasks(state: &State, node: &Node, moment: Moment, decision: &mut Decision) {

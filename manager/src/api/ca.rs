@@ -114,6 +114,7 @@ impl CaService {
             replaces: None,
             taint_ages: Default::default(),
             renewable_from: None,
+            activated_at: None,
             tunnel: None,
         })
     }

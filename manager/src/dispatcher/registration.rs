@@ -178,7 +178,9 @@ fn registered(node: &Node, said: &Said, now: Timestamp) -> Node {
         node.description.as_ref().map(|before| before.volume_plugins.clone()).unwrap_or_default();
     let host = node.description.as_ref().and_then(|before| before.host.clone());
     changed.description = Some(NodeDescription { volume_plugins, host, ..said.description.clone() });
-    if changed.status.state != NodeState::Ready {
+    // No leader marks a sole manager as down while it reboots.
+    let has_rebooted = node.is_shutting_down() && !changed.is_shutting_down();
+    if changed.status.state != NodeState::Ready || has_rebooted {
         changed.status =
             NodeStatus { state: NodeState::Ready, message: "registered".to_owned(), addr: None, since: now };
     }

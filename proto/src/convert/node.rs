@@ -285,6 +285,7 @@ impl TryFrom<wire::Node> for Node {
             replaces: wire.replaces.map(Replacement::try_from).transpose()?,
             taint_ages: placement_rules::taint_ages(wire.taint_ages)?,
             renewable_from: wire.renewable_from.map(Timestamp),
+            activated_at: None,
             tunnel: wire.tunnel.map(NodeTunnel::try_from).transpose()?,
         })
     }

@@ -48,6 +48,9 @@ pub struct Node {
     /// Its WireGuard device, in an encrypted cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel: Option<NodeTunnel>,
+    /// When its last drain or pause ended. Needs feature level 15.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub activated_at: Option<Timestamp>,
 }
 
 impl Node {
@@ -161,7 +164,7 @@ pub struct NodeDescription {
     /// Names of the programs beside it that have volumes.
     #[serde(default)]
     pub volume_plugins: BTreeSet<String>,
-    /// Whether its host is shutting down. The first registration after the boot clears it. Needs feature level 15.
+    /// Whether its host is shutting down. Its return clears it, or the leader once that is overdue. Needs feature level 15.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_shutting_down: bool,
     /// The state of its host, from its last heartbeat. Needs feature level 15.

@@ -43,6 +43,7 @@ pub fn node() -> impl Strategy<Value = Node> {
             replaces,
             taint_ages,
             renewable_from,
+            activated_at: None,
             tunnel,
         },
     )

@@ -205,6 +205,7 @@ pub(super) fn newcomer(id: NodeId) -> Node {
         replaces: None,
         taint_ages: Default::default(),
         renewable_from: None,
+        activated_at: None,
         tunnel: None,
     }
 }

@@ -93,6 +93,9 @@ fn node_reboot_waits_for_each_node_and_survives_the_reboot_of_its_own() -> Resul
     }
     let output = command.wait_with_output()?;
     ensure!(output.status.success() && output.stdout == b"w1\nm1\n" && !order.exists(), "{output:?}");
+    let state = cluster.state("m1")?;
+    let started_at = state.cluster().and_then(|it| it.reboots.as_ref()).map(|round| round.started_at);
+    ensure!(state.nodes().all(|node| Some(node.status.since) > started_at), "a return was not recorded");
     shoal(&cluster, "service rm db")?;
     cluster.finish()
 }

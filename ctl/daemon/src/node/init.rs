@@ -265,6 +265,7 @@ pub(super) fn first_node(membership: &Membership, availability: Availability) ->
         replaces: None,
         taint_ages: Default::default(),
         renewable_from: None,
+        activated_at: None,
         tunnel: None,
     }
 }

@@ -21,7 +21,7 @@ pub async fn run(session: &Session, args: RebootArgs) -> Result<(), CliError> {
         client.control().list_nodes(ListNodesRequest {}).await.map_err(CliError::cluster)?.into_inner().nodes;
     let started = client.control().reboot_nodes(request).await.map_err(CliError::cluster)?.into_inner();
     if started.pauses.is_empty() {
-        session.printer.note("No service pauses.");
+        session.printer.note("No service has to wait for a node.");
     }
     started.pauses.iter().for_each(|pause| session.printer.note(pause));
     if args.dry_run || args.detach {

@@ -11,6 +11,7 @@ use crate::{
     spec,
 };
 use proto::{
+    feature_level::is_current,
     model::Problems,
     wire::{Cluster, ClusterSpec, GetClusterRequest, UpdateClusterRequest},
 };
@@ -25,6 +26,13 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     problems.finish(())?;
     let volume_backup = args.volume_backup.as_deref().map(policy::for_cluster).transpose()?;
     let mut client = session.client().await?;
+    // An older leader would drop the setting.
+    if args.cluster.reboot_window.is_some()
+        && !is_current(cluster_support::cluster(&client).await.map_err(CliError::cluster)?.feature_level)
+    {
+        let reason = "it needs a final upgrade: run `shoal swarm upgrade --finalize`";
+        return Err(Problems::one("--reboot-window", reason).into());
+    }
     let wanted = |cluster: &Cluster| {
         let mut spec = changed(cluster, &args.cluster);
         if args.rotate_wireguard_keys {

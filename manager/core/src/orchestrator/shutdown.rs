@@ -34,11 +34,13 @@ pub fn remaining(state: &State, id: NodeId) -> Vec<String> {
 }
 
 /// Returns whether a task leaves a node that shuts down.
-pub(super) fn moves(state: &State, task: &Task) -> bool {
+pub(crate) fn moves(state: &State, task: &Task) -> bool {
     let followers = state.followers_of(&task.spec).into_iter().map(|follower| &*follower.spec);
     matches!(task.spec.mode, ServiceMode::Replicated { .. })
         && followers.chain([&*task.spec]).all(|spec| state.homes_of(spec, task.slot).next().is_none())
-        && state.nodes().any(|other| takes_tasks(other) && placement::suits(other, &task.spec.task))
+        && state.nodes().any(|other| {
+            Some(other.id) != task.node && takes_tasks(other) && placement::suits(other, &task.spec.task)
+        })
 }
 
 #[cfg(test)]

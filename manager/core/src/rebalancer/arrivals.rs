@@ -25,8 +25,7 @@ impl Arrivals {
     pub fn of(state: &State, moment: Moment) -> Self {
         let mut found = Self { settled: BTreeMap::new(), next_at: None };
         for node in state.nodes().filter(|node| takes_tasks(node)) {
-            // The end of a drain is an update of the node.
-            let since = node.status.since.max(node.updated_at);
+            let since = node.status.since.max(node.activated_at.unwrap_or_default());
             if since + FLAPPING_SETTLE_TIME + WINDOW <= moment.now {
                 continue;
             }
@@ -133,6 +132,30 @@ mod tests {
         assert_eq!(on_second(&harness, web), 0);
         harness.run_for(2 * SETTLE_TIME);
         assert_eq!(on_second(&harness, web), 1);
+    }
+
+    #[test]
+    fn the_end_of_a_drain_is_an_arrival_and_another_update_is_not() {
+        use proto::model::Availability::{Active, Drain};
+        let (mut harness, [web]) = returned([service("web").replicas(2)]);
+        harness.now = harness.now + SETTLE_TIME + WINDOW;
+        let counts = [Active, Drain, Active].map(|availability| {
+            let node = harness.state.node(SECOND).unwrap();
+            let labels = [("version".to_owned(), node.version.to_string())].into();
+            let spec = proto::model::NodeSpec { availability, labels, ..node.spec.clone() };
+            let update = crate::requests::node::update(
+                &harness.state,
+                node,
+                node.version,
+                spec,
+                &[].into(),
+                harness.now,
+            );
+            harness.apply(&update.unwrap());
+            harness.run_for(2 * SETTLE_TIME);
+            on_second(&harness, web)
+        });
+        assert_eq!(counts, [0, 0, 1]);
     }
 
     #[test]

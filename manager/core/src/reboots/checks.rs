@@ -1,7 +1,12 @@
 //! Whether a node may reboot, what pauses meanwhile, and whether it has recovered.
 
 use crate::{
-    queries::{budget::serves, contacts::Liveness, replication::can_fail_over},
+    orchestrator::shutdown::moves,
+    queries::{
+        budget::{Budget, serves},
+        contacts::Liveness,
+        replication::can_fail_over,
+    },
     state::{
         State,
         derived::{nodes::name_of, tasks::is_live},
@@ -29,6 +34,10 @@ pub enum Obstacle {
     Quorum,
     #[error("service {0} would stop, because no other node has the capacity for it: see `shoal status`")]
     Capacity(String),
+    #[error(
+        "service {0} would have fewer tasks than its --min-available: wait for its other tasks, or lower that"
+    )]
+    Budget(String),
     #[error("volume {0} has no standby that is in sync: wait until `shoal volume ls` shows one")]
     Standby(String),
 }
@@ -41,7 +50,10 @@ pub(super) fn obstacle(
     liveness: &Liveness,
 ) -> Option<Obstacle> {
     let managers = state.managers().count();
-    let others = liveness.managers.iter().filter(|id| **id != node.id).count();
+    let others = state
+        .managers()
+        .filter(|it| it.id != node.id && liveness.managers.contains(&it.id) && !it.is_shutting_down())
+        .count();
     let groups = state.backups().replication.groups.values();
     let mut primaries = groups.filter(|it| it.pair.primary.node == node.id && it.pair.standby.is_some());
     if node.status.state != NodeState::Ready || node.is_shutting_down() {
@@ -54,10 +66,32 @@ pub(super) fn obstacle(
         Some(Obstacle::Quorum)
     } else if let Some(tasks) = outages(node, stranded).find(|it| it.lacks_capacity) {
         Some(Obstacle::Capacity(tasks.service.clone()))
+    } else if let Some(service) = over_budget(state, node) {
+        Some(Obstacle::Budget(service))
     } else {
         let stale = primaries.find(|group| !can_fail_over(state, group))?;
         stale.volumes.keys().next().cloned().map(Obstacle::Standby)
     }
+}
+
+/// Returns the name of a service that cannot spare its tasks that stay on a node.
+fn over_budget(state: &State, node: &Node) -> Option<String> {
+    let mut staying = BTreeMap::<ServiceId, usize>::new();
+    for task in
+        state.tasks_on(node.id).filter(|task| is_live(task) && serves(state, task) && !moves(state, task))
+    {
+        *staying.entry(task.service).or_default() += 1;
+    }
+    let mut services = staying.into_iter().filter_map(|(id, count)| Some((state.service(id)?, count)));
+    let (service, _) =
+        services.find(|(it, count)| Budget::of(state, it).spare().is_some_and(|spare| spare < *count))?;
+    Some(service.spec.name.to_string())
+}
+
+/// Returns whether a node's reboot should wait: another host is shutting down, or a volume operation needs the node.
+pub(super) fn is_busy(state: &State, node: NodeId) -> bool {
+    state.nodes().any(|it| it.is_shutting_down() && it.status.state == NodeState::Ready)
+        || state.backups().active().any(|it| it.source == node || it.target == node)
 }
 
 /// Describes the services that have no task while a node is away.

@@ -134,6 +134,9 @@ fn advance(
     let Some(node) = round.pending.first().and_then(|id| state.node(*id)).filter(|_| may_begin) else {
         return RebootRound { ended_at: Some(now), ..round };
     };
+    if checks::is_busy(state, node.id) {
+        return round;
+    }
     round.pending.remove(0);
     match checks::obstacle(state, node, &stranded_tasks(state, liveness).tasks, liveness) {
         Some(obstacle) => round.errors.push(format!("skipped node {}: {obstacle}", name_of(node))),
@@ -174,7 +177,7 @@ fn progress(state: &State, reboot: &mut Reboot, now: Timestamp, liveness: &Liven
     }
 }
 
-/// Returns a round of the nodes that ask for a reboot, once per window. None starts while the last one's node is missing.
+/// Returns a round of the nodes that ask for a reboot, once per window. None starts until the last one's node has recovered.
 fn automatic(state: &State, cluster: &Cluster, now: Timestamp, liveness: &Liveness) -> Option<RebootRound> {
     cluster.spec.reboot_window.as_ref()?;
     let asking = state
@@ -183,8 +186,10 @@ fn automatic(state: &State, cluster: &Cluster, now: Timestamp, liveness: &Livene
     let pending = Some(Vec::from_iter(asking.map(|node| node.id))).filter(|ids| !ids.is_empty())?;
     let age = window_age(cluster, now, liveness)?;
     let prevents = |last: &RebootRound| {
-        let missing = last.current.as_ref().and_then(|it| state.node(it.node));
-        now.since(last.started_at) <= age || missing.is_some_and(|node| node.status.state != NodeState::Ready)
+        let is_broken = |it: &Reboot| {
+            state.node(it.node).is_some_and(|node| checks::unrecovered(state, node, it, liveness).is_some())
+        };
+        now.since(last.started_at) <= age || last.current.as_ref().is_some_and(is_broken)
     };
     let round = RebootRound { is_automatic: true, pending, ..new_round(cluster, now) };
     (!cluster.reboots.as_ref().is_some_and(prevents)).then_some(round)

@@ -158,6 +158,46 @@ fn a_window_reboots_the_nodes_that_ask_for_it_once() {
 }
 
 #[test]
+fn no_window_follows_a_node_that_has_not_recovered() {
+    let mut harness = cluster(1, 2);
+    let web = harness.create(service("web").constraint("node.hostname==node-2"));
+    harness.settle();
+    harness.edit_cluster(|cluster| cluster.spec.reboot_window = Some("*/5 * * * *".parse().unwrap()));
+    [2, 3]
+        .into_iter()
+        .for_each(|number| edit_host(&mut harness, id(number), |host| host.needs_reboot = true));
+    harness.run_for(MINUTE);
+    power_off(&mut harness, id(2));
+    harness.update_image(web, BROKEN_IMAGE);
+    boot(&mut harness, id(2));
+    harness.run_for(2 * REBOOT_TIMEOUT);
+    assert_eq!((round(&harness).current.map(|it| it.node), obey(&mut harness)), (Some(id(2)), vec![]));
+}
+
+#[test]
+fn a_reboot_keeps_the_minimum_availability_of_tasks_that_cannot_move() {
+    let mut harness = cluster(1, 2);
+    harness.create(service("store").replicas(3).volume("data-{{.Task.Slot}}").min_available("2"));
+    harness.settle();
+    harness.offline.insert(id(3));
+    harness.run_for(MINUTE);
+    assert_eq!(
+        ask(&mut harness, &[2]),
+        Err(RebootError::Node("node-2".into(), Obstacle::Budget("store".into())))
+    );
+}
+
+#[test]
+fn a_round_waits_while_another_host_shuts_down() {
+    let mut harness = cluster(1, 2);
+    ask(&mut harness, &[2]).unwrap();
+    harness.shut_down(id(3));
+    assert_eq!(obey(&mut harness), [0; 0]);
+    boot(&mut harness, id(3));
+    assert_eq!(obey(&mut harness), [2]);
+}
+
+#[test]
 fn a_restored_cluster_does_not_continue_a_round() {
     let mut harness = cluster(1, 2);
     ask(&mut harness, &[2, 3]).unwrap();

@@ -104,7 +104,10 @@ pub fn update(
     let mut transaction = noted.unwrap_or_default();
     transaction.expect.extend(expect);
     let (drain_until, taint_ages) = (drain_until(node, &spec, now), taints::ages(node, &spec, now));
-    let node = Node { spec, updated_at: now, drain_until, taint_ages, ..node.clone() };
+    let is_activated =
+        spec.availability == Availability::Active && node.spec.availability != Availability::Active;
+    let activated_at = (is_activated && state.has_planned_reboots()).then_some(now).or(node.activated_at);
+    let node = Node { spec, updated_at: now, activated_at, drain_until, taint_ages, ..node.clone() };
     transaction.changes.push(Change::PutNode(Box::new(node)));
     Ok(transaction)
 }

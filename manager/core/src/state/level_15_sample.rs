@@ -70,6 +70,7 @@ pub(super) fn add(harness: &mut TestHarness) {
     });
     let node = harness.state.nodes().find(|node| node.has_registered()).unwrap().id;
     harness.edit_node(node, |node| {
+        node.activated_at = Some(Timestamp(15));
         let description = node.description.as_mut().unwrap();
         (description.host, description.is_shutting_down) = (Some(host()), true);
     });
@@ -105,6 +106,7 @@ pub(super) fn assert_present(state: &State) {
     assert!(state.cluster().unwrap().spec.data_path.is_encryption_declined);
     let cluster = state.cluster().unwrap();
     assert_eq!((&cluster.reboots, cluster.spec.reboot_window.is_some()), (&Some(reboots()), true));
+    assert!(state.nodes().any(|node| node.activated_at == Some(Timestamp(15))));
     let hosts =
         state.nodes().filter(|node| node.is_shutting_down()).map(|it| it.description.clone().unwrap().host);
     assert_eq!(Vec::from_iter(hosts), [Some(host())]);

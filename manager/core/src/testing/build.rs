@@ -78,6 +78,7 @@ pub fn node(number: u32) -> NodeBuilder {
         replaces: None,
         taint_ages: Default::default(),
         renewable_from: None,
+        activated_at: None,
         tunnel: None,
     })
 }

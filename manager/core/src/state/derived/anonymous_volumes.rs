@@ -41,6 +41,7 @@ pub(crate) fn fails_over(state: &State, spec: &ServiceSpec, node: NodeId) -> boo
         && state.claims(spec).all(|claim| !claim.binds || claim.is_system() || is_anonymous(claim.source))
 }
 
+/// Returns whether a node is gone, or down and not expected back from a reboot.
 fn is_dead(state: &State, node: NodeId) -> bool {
-    state.node(node).is_none_or(|node| node.status.state == NodeState::Down)
+    state.node(node).is_none_or(|node| node.status.state == NodeState::Down && !node.is_shutting_down())
 }

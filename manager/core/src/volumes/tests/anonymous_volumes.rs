@@ -113,6 +113,19 @@ fn only_the_slot_of_an_otherwise_stateless_replica_leaves_a_dead_node_and_its_co
 }
 
 #[test]
+fn a_replica_waits_for_the_reboot_of_the_node_with_its_copy() {
+    let mut harness = cluster();
+    let site = harness.start(site(&[KEPT_LABEL]).replicas(2));
+    harness.shut_down(id(1));
+    harness.offline.insert(id(1));
+    for has_left in [false, true] {
+        harness.run_for(proto::model::reboots::REBOOT_TIMEOUT * 2 / 3);
+        assert_eq!(harness.state.backups().is_retiring(&volume_name(), id(1)), has_left);
+        assert_eq!(!harness.nodes_of(site).contains(&0), has_left);
+    }
+}
+
+#[test]
 fn an_adoption_stays_on_the_node_and_survives_a_rollback() {
     let deploy = |harness: &mut TestHarness, site: ServiceBuilder| {
         harness.deploy(stack("blog").service(site), false).unwrap();
