@@ -9,7 +9,10 @@
 
 use super::{Broken, Kept, specs_are_the_users::by_tag};
 use crate::sim::requests::{Object, RequestId};
-use manager_core::state::{Change, State, Transaction};
+use manager_core::{
+    stacks::services_of,
+    state::{Change, State, Transaction},
+};
 use proto::model::{NetworkSpec, NodeSpec, Revision, Service, ServiceSpec, StackSpec};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,6 +27,8 @@ pub struct Acknowledged {
     facts: BTreeMap<Object, Facts>,
     /// What each request that was proposed is about. What a task is connected to goes with the task, and is not here.
     objects: BTreeMap<RequestId, BTreeSet<Object>>,
+    /// The services of stacks whose removal was proposed. The leader removes those with dependents later.
+    removable: BTreeSet<Object>,
 }
 
 /// One of these holds, if the first is known.
@@ -58,7 +63,14 @@ enum Fact {
 
 impl Acknowledged {
     /// Notes what is proposed for a request, maybe not for the first time.
-    pub fn proposed(&mut self, id: RequestId, proposed: &[Transaction]) {
+    pub fn proposed(&mut self, id: RequestId, state: &State, proposed: &[Transaction]) {
+        for change in proposed.iter().flat_map(|one| &one.changes) {
+            if let Change::PutStack(stack) = change
+                && stack.removing
+            {
+                self.removable.extend(services_of(state, stack).map(|service| Object::Service(service.id)));
+            }
+        }
         for object in self.objects.remove(&id).unwrap_or_default() {
             self.facts.entry(object).or_default().possible.remove(&id);
         }
@@ -91,7 +103,7 @@ impl Acknowledged {
             let found = found(state, object);
             let is_so =
                 |fact: &Fact| *fact == found || *fact == Fact::Leaving || went_back(state, object, fact);
-            match facts.hold(is_so) {
+            match facts.hold(is_so) || found == Fact::Gone && self.removable.contains(object) {
                 true => Ok(()),
                 false => Err(Broken::new(PROMISE, format!("{object:?} is {found:?} instead of {facts:?}"))),
             }

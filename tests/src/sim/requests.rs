@@ -179,7 +179,7 @@ impl World {
         let Some(under_way) = self.requests.get_mut(&id) else { return };
         match transactions(&self.group.members[leader].state, &under_way.request, now) {
             Ok(batch) => {
-                self.promises.acknowledged.proposed(id, &batch);
+                self.promises.acknowledged.proposed(id, &self.group.members[leader].state, &batch);
                 self.propose(leader, batch, Waiter::Request(id));
             }
             Err(why) => {
