@@ -59,7 +59,13 @@ fn the_examples_of_the_help_are_run_from_the_first_to_the_last() -> Result<()> {
         fs::write(directory.join(name), text)?;
     }
     for example in HELP_EXAMPLES.lines() {
-        run(&cluster, &directory, example)?;
+        let result = run(&cluster, &directory, example);
+        if example.starts_with("shoal node reboot") {
+            // A development cluster never reboots its host.
+            ensure!(result.is_err_and(|error| error.to_string().contains("has no reboot command")));
+        } else {
+            result?;
+        }
     }
     cluster.finish()
 }
