@@ -65,7 +65,7 @@ const UMASK: Mode = Mode::from_bits_truncate(0o022);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time allowed for the DNS servers to start before containers are stopped without them.
-const DNS_START_TIMEOUT: Duration = Duration::from_secs(5);
+const DNS_START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A failure to run the daemon.
 #[derive(Debug, thiserror::Error)]
