@@ -21,7 +21,7 @@ use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 use tonic::{Status, transport::Channel};
 
 /// A manager that has not answered for this long counts as unreachable.
-const REACHABLE_TIME: Duration = Duration::from_secs(3);
+pub(crate) const REACHABLE_TIME: Duration = Duration::from_secs(3);
 /// How often a leader looks whether it reaches the others.
 pub(crate) const REACH_PERIOD: Duration = Duration::from_secs(1);
 

@@ -30,7 +30,6 @@ use proto::model::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
     time::Duration,
 };
 /// What it says then.
@@ -74,6 +73,15 @@ pub fn make_room(
     view.let_go(lost, successor)
 }
 
+/// Returns the other managers that are recorded at a newcomer's address.
+pub fn predecessors<'a>(state: &'a State, newcomer: NodeId, addr: &str) -> impl Iterator<Item = &'a Node> {
+    state.managers().map(AsRef::as_ref).filter(move |node: &&Node| {
+        node.id != newcomer
+            && node.spec.role == Role::Manager
+            && node.manager.as_ref().is_some_and(|it| it.addr == addr)
+    })
+}
+
 /// Demotes the unreachable manager at whose address the leader has just reached a newcomer. Its vote would never be cast again.
 pub fn demote_predecessor(
     state: &State,
@@ -82,13 +90,9 @@ pub fn demote_predecessor(
     reachable: &BTreeSet<NodeId>,
     now: Timestamp,
 ) -> Result<Option<Transaction>, membership::MembershipError> {
-    let is_replaced = |node: &&Arc<Node>| {
-        node.id != newcomer
-            && node.spec.role == Role::Manager
-            && node.manager.as_ref().is_some_and(|it| it.addr == addr)
-            && !reachable.contains(&node.id)
+    let Some(old) = predecessors(state, newcomer, addr).find(|it| !reachable.contains(&it.id)) else {
+        return Ok(None);
     };
-    let Some(old) = state.managers().find(is_replaced) else { return Ok(None) };
     let reachable = reachable.iter().copied().chain([newcomer]).collect();
     membership::check_demotion(state, old, &reachable)?;
     let message = format!("demoted, because node {newcomer} joined as a manager at its address");

@@ -6,7 +6,7 @@ use crate::{
     clock::Clock,
     consensus::{
         elections::LeaderTransfer,
-        leadership::Leadership,
+        leadership::{Leadership, REACHABLE_TIME},
         members::{Members, Newcomer, NewcomerError, check_newcomer, leavers},
         raft::{Member, Raft, RaftId, incarnation_of},
         store::{ProposeError, Store},
@@ -146,6 +146,12 @@ impl Membership {
         }
         // Without the turn: one that can't be reached must not keep others from coming and going.
         self.wait_until_caught_up(id, addr).await?;
+        // A manager that had this address until a moment ago still counts as reachable. After this, only one that has moved does.
+        let state = self.store.snapshot();
+        let reachable = self.leadership.reachable(&state);
+        if replacement::predecessors(&state, node, addr).any(|old| reachable.contains(&old.id)) {
+            sleep(REACHABLE_TIME).await;
+        }
         let _turn = self.turn().await?;
         self.check(&newcomer)?;
         self.note(|state| {

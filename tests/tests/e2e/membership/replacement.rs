@@ -48,18 +48,15 @@ fn ended(mut command: std::process::Child) -> Result<String> {
 fn a_reinstalled_manager_replaces_its_old_member() -> Result<()> {
     let cluster = TestCluster::start(3, 0)?;
     let node = cluster.node("m3");
-    cluster.on(node.power_off())?;
-    become_so(
-        &cluster,
-        "m1",
-        &[("m1", "Ready Reachable"), ("m2", "Ready Reachable"), ("m3", "Down Unreachable")],
-    )?;
     let old = cluster.shoal(&["node", "inspect", "--format", "{{.ID}}", "m3"])?;
+    cluster.on(node.power_off())?;
     std::fs::remove_dir_all(node.data_dir())?;
     cluster.on(node.start())?;
     crate::shop::forget_neighbors(&cluster)?;
     cluster.join("m3", "m1", "manager")?;
-    cluster.shoal(&["node", "rm", old.trim()])?;
+    ensure!(
+        cluster.shoal(&["node", "inspect", "--format", "{{.Spec.Role}}", old.trim()])?.trim() == "worker"
+    );
 
     cluster.on(cluster.node("m2").kill())?;
     cluster.wait_until("two of three have a quorum", tests::cluster::SOON, || {
