@@ -69,7 +69,7 @@ pub use build::{
 pub use clearing::{StandaloneState, clear_cluster, clear_machine, standalone_state};
 pub use config::{BuiltinConnections, CacheReclaimer, DaemonSockets, Facilities, Jitter, WorkerConfig};
 pub use connector::{ConnectError, Connector, ManagerPeer};
-pub use containers::{ContainerFiles, ContainerFilesError, Containers, FreezeBarrier};
+pub use containers::{ContainerFiles, ContainerFilesError, Containers, FreezeBarrier, PruneLayersError};
 pub use data_path::{KeyStoreError, TunnelKeyStore};
 pub use error::WorkerError;
 pub use events::OwnEvents;

@@ -19,6 +19,7 @@ mod usage;
 mod volume;
 mod volume_steps;
 
+pub use ended_layers::PruneLayersError;
 pub(crate) use ended_layers::prune_layers;
 pub(crate) use volume::expire_retired;
 

@@ -58,8 +58,10 @@ pub(in crate::commands) async fn remove_stopped(
         }
     }
     if filters.is_empty() {
-        let pruned = client.engine().prune_task_layers(PruneTaskLayersRequest {}).await;
-        freed_bytes += pruned.map_err(CliError::node)?.into_inner().freed_bytes;
+        match client.engine().prune_task_layers(PruneTaskLayersRequest {}).await {
+            Ok(pruned) => freed_bytes += pruned.into_inner().freed_bytes,
+            Err(status) => refusals.keep(CliError::node(status)),
+        }
     }
     if heading.is_none() {
         session.printer.line("")?;
