@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     queries::backups::set_of,
+    reboots,
     state::{
         State, Transaction,
         records::{
@@ -55,7 +56,8 @@ enum Work<'a> {
 /// Returns the most overdue operation that can start. Times that were missed lead to a single run.
 pub fn next_due(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> Due {
     let backups = state.backups();
-    if backups.is_standby {
+    // A node that is about to go still counts as a holder, and would fail the operation.
+    if backups.is_standby || reboots::is_imminent(state) {
         return Due::Never;
     }
     let is_idle = |name: &str| backups.active().all(|it| it.names().all(|busy| busy != name));
@@ -67,7 +69,8 @@ pub fn next_due(state: &State, now: Timestamp, ids: &mut dyn IdSource) -> Due {
             all.push((at, Work::Snapshot(copy, policy)));
         }
     }
-    if admits_maintenance(state) {
+    // Maintenance can take hours, for which a round of reboots would wait.
+    if admits_maintenance(state) && !reboots::is_running(state) {
         let sets = backups.sets.values();
         all.extend(sets.filter_map(|set| Some((maintenance_due(state, set, now)?, Work::Maintenance(set)))));
     }

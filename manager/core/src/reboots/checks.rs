@@ -1,6 +1,7 @@
 //! Whether a node may reboot, what pauses meanwhile, and whether it has recovered.
 
 use crate::{
+    backups::destinations,
     orchestrator::shutdown::moves,
     queries::{
         budget::{Budget, serves},
@@ -10,6 +11,7 @@ use crate::{
     state::{
         State,
         derived::{nodes::name_of, tasks::is_live},
+        records::backups::{Location, Operation},
     },
 };
 use proto::{
@@ -90,8 +92,16 @@ fn over_budget(state: &State, node: &Node) -> Option<String> {
 
 /// Returns whether a node's reboot should wait: another host is shutting down, or a volume operation needs the node.
 pub(super) fn is_busy(state: &State, node: NodeId) -> bool {
+    let holds = |operation: &Operation| {
+        let mut sets = operation.volumes.iter().filter_map(|it| state.backups().set(it.set?));
+        let place = Location::Node(node);
+        sets.any(|set| set.repositories.contains(&place) || destinations(state, set).contains(&place))
+    };
     state.nodes().any(|it| it.is_shutting_down() && it.status.state == NodeState::Ready)
-        || state.backups().active().any(|it| it.source == node || it.target == node)
+        || state
+            .backups()
+            .active()
+            .any(|it| it.parts().iter().any(|it| it.source == node || it.target == node) || holds(it))
 }
 
 /// Describes the services that have no task while a node is away.

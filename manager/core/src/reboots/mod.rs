@@ -84,6 +84,21 @@ pub fn ordered(state: &State, node: NodeId) -> Option<&str> {
     round.current.as_ref().filter(|it| it.node == node).map(|it| it.boot_id.as_str())
 }
 
+/// Returns whether a round is in progress.
+pub(crate) fn is_running(state: &State) -> bool {
+    state.cluster().is_some_and(|cluster| running(cluster).is_some())
+}
+
+/// Returns whether a node that still counts as ready is about to go down.
+pub(crate) fn is_imminent(state: &State) -> bool {
+    let is_ordered = |node: &Node| {
+        ordered(state, node.id).is_some_and(|boot| host(node).is_some_and(|it| it.boot_id == boot))
+    };
+    state
+        .nodes()
+        .any(|node| node.status.state == NodeState::Ready && (node.is_shutting_down() || is_ordered(node)))
+}
+
 /// Advances the round by one step, or starts one in the window.
 pub fn decide(state: &State, now: Timestamp, liveness: &Liveness) -> Decision {
     let mut decision = Decision::default();

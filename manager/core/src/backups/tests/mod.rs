@@ -6,6 +6,7 @@ mod copies;
 mod faults;
 mod host_directories;
 mod operations;
+mod reboots;
 mod restores;
 mod snapshots;
 mod stacks;
