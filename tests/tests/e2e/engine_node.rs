@@ -245,6 +245,8 @@ fn at_shutdown_containers_get_their_grace_period_and_return_with_the_next_daemon
     let mut stop = Command::new(program()?);
     stop.args(["daemon", "--stop-containers", "--data-dir"])
         .arg(node.data_dir())
+        .arg("--run-dir")
+        .arg(node.socket().parent().unwrap())
         .arg("--socket")
         .arg(node.socket());
 
