@@ -8,6 +8,7 @@ use crate::{
 };
 use docker_core::{node::hostname, times};
 use proto::{
+    byte_size::docker_binary,
     model::{edge::EDGE_SERVICE, host_path::is_host_path},
     shell::quote_if_needed,
     wire::{Node, NodeLossForecast, StrandedTasks, VolumeAtRisk, replicated_volume::State},
@@ -16,6 +17,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 const ADD_MANAGER: &str = "shoal node add --role manager USER@HOST";
+const ADD_WORKER: &str = "shoal node add USER@HOST";
 /// The kinds of risks, in display order.
 const KINDS: [&str; 6] = ["quorum", "proxy", "dns", "volume", "placement", "autolock"];
 
@@ -219,13 +221,20 @@ impl Rules<'_> {
         let forecast = self.forecast;
         for it in forecast.tasks.iter().filter(|it| it.volume.is_empty()) {
             let StrandedTasks { service, reason, constraint, .. } = it;
+            if it.measured_bytes > 0 {
+                let (tasks, each) = (counted(it.tasks as usize, "task"), docker_binary(it.measured_bytes));
+                let reason =
+                    format!("no other node has the memory for {tasks} of {service}, at about {each} each");
+                self.report(&it.node_id, "placement", &reason, ADD_WORKER);
+                continue;
+            }
             let effect = if it.is_outage {
                 "stops".to_owned()
             } else {
                 format!("loses {}", counted(it.tasks as usize, "task"))
             };
             let command = if it.lacks_capacity {
-                "shoal node add USER@HOST".to_owned()
+                ADD_WORKER.to_owned()
             } else if constraint.is_empty() {
                 format!("shoal service explain {service}")
             } else {

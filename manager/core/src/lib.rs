@@ -16,6 +16,7 @@
 //! | [`updater`] | rolling updates and rollbacks |
 //! | [`allocator`], [`ipam`] | the addresses and other resources that services and tasks get |
 //! | [`scheduler`] | which node a task goes to, or why to none |
+//! | [`measured_memory`] | which samples of the tasks' memory are stored |
 //! | [`volumes`] | where data is, and where tasks must run to find it |
 //! | [`backups`] | snapshots, restores and moves of volumes |
 //! | [`replication`] | which volumes are replicated, where, and when they fail over |
@@ -67,6 +68,7 @@ pub mod ipam;
 pub mod liveness;
 pub mod log_positions;
 pub mod log_search;
+pub mod measured_memory;
 mod moment;
 pub mod networks;
 pub mod node_loss;

@@ -7,6 +7,7 @@ mod encryption;
 mod error_rates;
 mod expiry;
 pub mod image_watch;
+mod measured_memory;
 pub mod membership;
 pub(crate) mod rebalancing;
 mod volumes;
@@ -199,6 +200,7 @@ impl LeaderLoop {
             replication::run(&self.images),
             expiry::run(&self.volumes, self.clock),
             volumes::run(&self.volumes),
+            measured_memory::run(&self.store, &self.volumes.queries, self.clock),
             volume_backups::run(&self.volume_backups),
             Box::pin(self.replication.run()),
             Box::pin(self.bucket.run(&self.store)),

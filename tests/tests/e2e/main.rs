@@ -24,6 +24,7 @@ mod container_setup;
 mod copy;
 mod cron;
 mod database;
+mod default_placement;
 mod defaults;
 mod devices;
 mod disaster_recovery;

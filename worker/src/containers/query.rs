@@ -69,6 +69,9 @@ impl Containers {
         if query.signals {
             result.signals = Some(self.0.monitor.signals().await);
         }
+        if query.task_memory {
+            result.task_memory = self.0.monitor.task_memory().collect();
+        }
         if let Some(path) = &query.path {
             let check =
                 path_check(path).ok_or_else(|| refusal("the data path query is malformed".to_owned()))?;

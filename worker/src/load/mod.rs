@@ -12,7 +12,7 @@ use procfs::{Current, Meminfo};
 use proto::{
     aligned_timer::ticks,
     blocking,
-    model::NodeId,
+    model::{NodeId, ServiceId},
     wire::{LoadHistory, LoadHistoryRequest, NodeSignals},
 };
 use std::{
@@ -69,6 +69,8 @@ pub(crate) struct Monitor {
 struct Recent {
     tasks: TaskHistory,
     sustained: Option<Utilization>,
+    /// The memory of each service's largest task in the last sample.
+    task_memory: BTreeMap<ServiceId, u64>,
     path_faults: BTreeMap<NodeId, Outcome>,
 }
 
@@ -152,6 +154,11 @@ impl Monitor {
         }
     }
 
+    /// Returns the memory of each service's largest task, by service ID.
+    pub(crate) fn task_memory(&self) -> impl Iterator<Item = (String, u64)> {
+        self.recent().task_memory.clone().into_iter().map(|(service, bytes)| (service.to_string(), bytes))
+    }
+
     /// Returns this node's share of the history, with the current minute.
     pub(crate) async fn history(
         self: Arc<Self>,
@@ -186,16 +193,20 @@ impl Monitor {
             routes: self.node.proxies.sample_responses(),
         };
         let running = self.recent().tasks.running();
+        let mut task_memory = BTreeMap::<ServiceId, u64>::new();
         for (task, service) in running {
             let used = self.node.runtime.cgroup_usage(task);
             let cpu_ms = u64::try_from(used.cpu.as_millis()).unwrap_or(0);
             let memory_bytes = used.memory_bytes.saturating_sub(used.inactive_file_bytes);
             sample.tasks.push((task, service, Usage { cpu_ms, memory_bytes }));
+            let largest = task_memory.entry(service).or_default();
+            *largest = memory_bytes.max(*largest);
         }
         if let Some(record) = history.meter.observe(now, sample) {
             history.store(record);
         }
-        self.recent().sustained = history.meter.sustained();
+        let mut recent = self.recent();
+        (recent.sustained, recent.task_memory) = (history.meter.sustained(), task_memory);
     }
 
     fn recent(&self) -> MutexGuard<'_, Recent> {

@@ -126,3 +126,14 @@ fn no_restore_is_advised_for_a_volume_with_a_standby() {
     assert!(!crate::awaits_restore(&listed, &listed.volumes[0]));
     assert!(problems(|it| it.backups = listed).is_empty());
 }
+
+#[test]
+fn tasks_that_would_overcommit_a_node_are_a_risk() {
+    let found = risks(|_, forecast| {
+        forecast.volumes.clear();
+        let tasks = &mut forecast.tasks[0];
+        (tasks.volume, tasks.tasks, tasks.measured_bytes) = (String::new(), 2, 3 << 29);
+    });
+    let reason = "if host-4 dies: no other node has the memory for 2 tasks of pg, at about 1.5GiB each";
+    assert_eq!(found, [reason, "shoal node add USER@HOST"]);
+}

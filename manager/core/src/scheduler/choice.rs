@@ -2,10 +2,11 @@
 //!
 //! What a tree or pool gives breaks as little as has to be broken. When it is empty, the nodes are looked at again for those that break
 //! the least of the others: what they would break was noted as they were passed over. Those to be avoided come last of all.
+//! Among nodes that break equally much, those with room for the measured memory come first.
 
 use super::{
     affinity_peers::AffinityPeers,
-    filter::Need,
+    filter::{MemoryRule, Need},
     node_set::NodeSet,
     pools::{Pools, Source},
     rules::Says,
@@ -100,9 +101,19 @@ pub(super) fn take_best<'a>(
 ) -> Option<(usize, GenericResources)> {
     loop {
         let taken = pools.take_best(source, rooms, need);
-        if taken.is_some() || !need.settle_for_less() {
+        if taken.is_some() {
             return taken;
         }
+        need.memory_rule = match need.memory_rule {
+            MemoryRule::Overlap => MemoryRule::Steady,
+            MemoryRule::Steady => MemoryRule::Ignored,
+            MemoryRule::Ignored => {
+                if !need.settle_for_less() {
+                    return None;
+                }
+                rooms.memory_rule(need)
+            }
+        };
         *source = pools.source(rooms, need);
     }
 }

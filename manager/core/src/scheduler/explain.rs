@@ -78,6 +78,7 @@ pub(super) fn reads_alike(
         | Unfit::MaxReplicas(_)
         | Unfit::Rule(_)
         | Unfit::Addresses(_)
+        | Unfit::MeasuredMemory
         | Unfit::Hidden(_) => true,
     }
 }
@@ -143,6 +144,7 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
             let largest = rooms.iter().map(|room| room.free.memory_bytes).max().unwrap_or(0);
             format!("out of memory (needs {}, largest free {})", bytes(wanted.memory_bytes), bytes(largest))
         }
+        Unfit::MeasuredMemory => "out of memory by measured usage".to_owned(),
         Unfit::Port(port) => format!("{} port {port} in use", one_or_more("has", "have")),
         Unfit::MaxReplicas(max) => {
             let has = one_or_more("has", "have");

@@ -50,11 +50,25 @@ pub(super) struct Need<'a> {
     pub data: Option<(String, Nodes)>,
     /// The fitting nodes that are best for its data, and for the services that share it.
     pub shortlist: Option<Nodes>,
+    /// The memory that it and its followers use without having reserved it.
+    pub measured_bytes: u64,
+    /// How much room for measured memory a node must have. That is only a preference, so this is relaxed when no node has it.
+    pub memory_rule: MemoryRule,
     pub rules: Rc<Rules<'a>>,
     /// What the soft rules may weigh together that a node breaks.
     pub cost_max: u32,
     /// The least that was more, on a node that was passed over for that.
     pub cost_next: Cell<u32>,
+}
+
+/// Which measured memory a node must have room for, from the strictest rule down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum MemoryRule {
+    /// Also that of a predecessor that runs until the task has started.
+    Overlap,
+    /// That of the tasks that stay.
+    Steady,
+    Ignored,
 }
 
 /// Why a node does not fit. In the order of the checks: what a node is comes before what it has left.
@@ -86,6 +100,8 @@ pub(super) enum Unfit<'a> {
     MaxReplicas(u32),
     Rule(Says<'a>),
     Addresses(&'a str),
+    /// Only under a [`MemoryRule`].
+    MeasuredMemory,
     Hidden(&'a str),
     /// A follower does not fit beside the task.
     Follower(&'a str),
@@ -115,15 +131,21 @@ impl<'a> Need<'a> {
             ignores_drain: false,
             data: None,
             shortlist: None,
+            measured_bytes: 0,
+            memory_rule: MemoryRule::Ignored,
             rules: Rc::default(),
             cost_max: 0,
             cost_next: Cell::new(u32::MAX),
         }
     }
 
-    /// Adds what the service's followers need.
+    /// Adds what the service's followers need, and the measured memory of all.
     pub fn with_followers(self, state: &'a State) -> Self {
-        Self { followers: state.followers_of(self.spec).into_iter().map(|it| &*it.spec).collect(), ..self }
+        let followers = state.followers_of(self.spec);
+        let measured = followers.iter().map(|it| state.unreserved_memory(it.id, &it.spec));
+        let measured_bytes =
+            measured.fold(state.unreserved_memory(self.service, self.spec), u64::saturating_add);
+        Self { followers: followers.into_iter().map(|it| &*it.spec).collect(), measured_bytes, ..self }
     }
 
     /// Returns the need of each follower by itself.
@@ -237,6 +259,7 @@ fn check_room_by<'a>(
         .or_else(|| forbidding().map(Unfit::Rule))
         .or_else(|| addresses(room, need))
         .or_else(|| followers_in_room(room, need))
+        .or_else(|| measured_memory(room, need))
         .map_or(Ok(()), Err)
 }
 
@@ -345,6 +368,18 @@ fn cpus<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
 
 fn memory<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     (need.spec.task.reservations.memory_bytes > room.free.memory_bytes).then_some(Unfit::Memory)
+}
+
+/// Checks whether a node would be overcommitted with the task, if measured memory were reserved.
+fn measured_memory<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+    let freed = match need.memory_rule {
+        MemoryRule::Overlap => room.outgoing.stopping_bytes,
+        MemoryRule::Steady => room.outgoing.stopping_bytes + room.outgoing.running_bytes,
+        MemoryRule::Ignored => return None,
+    };
+    let wanted = u128::from(need.measured_bytes) + u128::from(need.spec.task.reservations.memory_bytes);
+    (room.measured_bytes + wanted > u128::from(room.free.memory_bytes) + freed)
+        .then_some(Unfit::MeasuredMemory)
 }
 
 fn port<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {

@@ -81,6 +81,7 @@ pub fn fits(
     }
     let mut fits: Vec<NodeFit> = rooms.iter().map(|room| fit(room, &need)).collect();
     if !is_global {
+        need.memory_rule = rooms.memory_rule(&need);
         let mut pools = Pools::none();
         let mut source = pools.source(&rooms, &need);
         loop {

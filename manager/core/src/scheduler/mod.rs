@@ -13,6 +13,8 @@
 //! ports it publishes and its addresses (`addresses`) are leased from when it is assigned until the
 //! agent confirms its end, or it is orphaned.
 //!
+//! Where a service reserves no memory, the memory that its tasks were measured to use is a preference (`choice`).
+//!
 //! Nodes that rejected a task of the version, or on which several have failed lately, are taken only if no other fits.
 //!
 //! Rules about where other tasks are, and about nodes that are only preferred, are in `rules`, `affinity_peers` and `choice`.
@@ -233,6 +235,7 @@ impl<'a> Placing<'a> {
         for task in preset {
             self.place_on_own_node(task, &networks);
         }
+        free.iter().for_each(|task| self.rooms.count_outgoing(self.state, task));
         let free = self.return_to_data(free, &networks, has_others);
         self.place_free(&free, &networks, has_others, None);
     }
@@ -266,6 +269,7 @@ impl<'a> Placing<'a> {
                     if let Some(location) = location {
                         returning::restrict(self.state, &self.rooms, &mut need, location);
                     }
+                    need.memory_rule = self.rooms.memory_rule(&need);
                     let source = self.pools.source(&self.rooms, &need);
                     (need, source)
                 }

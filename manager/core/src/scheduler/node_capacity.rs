@@ -31,16 +31,28 @@ pub(super) struct NodeCapacity<'a> {
     pub lacks_key: bool,
     /// What no task has reserved.
     pub free: Reservations,
-    /// The share of its processors and memory that is free, in thousandths of both together.
+    /// The share of its CPUs and memory that is neither reserved nor measured as used, in thousandths of both together.
     pub free_permille: u32,
     /// Its tasks of the service whose turn it is, but those on their way out.
     pub own: u32,
+    pub outgoing: Outgoing,
     /// What no task has of its generic resources.
     pub generic: GenericResources,
     sharers: Sharers,
     load: Load,
     /// The leases and promises that are not in the state yet.
     given: Vec<Lease>,
+}
+
+/// The predecessors on a node of the tasks that are being placed.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Outgoing {
+    /// Those that an update replaces start-first. They are among the node's tasks, but the spread does not count them.
+    pub tasks: u32,
+    /// The measured memory of those that stop after their replacement has started.
+    pub running_bytes: u128,
+    /// The measured memory of those that are stopping.
+    pub stopping_bytes: u128,
 }
 
 impl Deref for NodeCapacity<'_> {
@@ -67,6 +79,7 @@ impl<'a> NodeCapacity<'a> {
             free: Reservations::default(),
             free_permille: 0,
             own: 0,
+            outgoing: Outgoing::default(),
             generic: GenericResources::new(),
             sharers: Sharers::default(),
             load: state.load_of(node.id),
@@ -79,6 +92,7 @@ impl<'a> NodeCapacity<'a> {
     /// Leases what a new task of the current service and its followers need. Returns the task's generic resources.
     pub fn take(&mut self, need: &Need<'_>) -> GenericResources {
         self.own += 1;
+        self.load.measured_bytes += u128::from(need.measured_bytes);
         let taken = self.lease(need.spec);
         need.followers.iter().for_each(|follower| drop(self.lease(follower)));
         taken
@@ -187,8 +201,8 @@ impl<'a> NodeCapacity<'a> {
             Some(thousandfold) => thousandfold / total.max(1),
             None => free / (total / 1000).max(1),
         };
-        let both =
-            share(self.free.nano_cpus, total.nano_cpus) + share(self.free.memory_bytes, total.memory_bytes);
+        let unused = left(self.free.memory_bytes, self.load.measured_bytes);
+        let both = share(self.free.nano_cpus, total.nano_cpus) + share(unused, total.memory_bytes);
         self.free_permille = u32::try_from(both).expect("a share is no more than the whole");
     }
 

@@ -1,12 +1,13 @@
 //! Predicts which tasks would find no other node if theirs were lost.
 //!
 //! Each node's tasks are placed on the others with the scheduler's filters. They take the next node that fits instead of the
-//! best, and preempt nothing, so a cluster with spare capacity costs about one check for each task.
+//! best, and preempt nothing, so a cluster with spare capacity costs about one check for each task. A task that fits only
+//! if measured memory is ignored would start, and is listed as an overcommitment.
 
 use super::{
     affinity_peers::{AffinityPeers, is_ruled},
     explain,
-    filter::{self, Need, Unfit},
+    filter::{self, MemoryRule, Need, Unfit},
     node_capacity::NodeCapacity,
 };
 use crate::{
@@ -71,19 +72,33 @@ impl<'a> Trial<'a> {
         // A task with an affinity needs its peers placed. Among the rest, those with the fewest choices go first.
         tasks.sort_by_key(|task| {
             let (spec, has_data) = (&task.spec.task, claims(&task.spec).next().is_some());
-            let demands = (has_data, spec.constraints.len(), spec.reservations.memory_bytes);
+            let memory = spec.reservations.memory_bytes + state.unreserved_memory(task.service, &task.spec);
+            let demands = (has_data, spec.constraints.len(), memory);
             (!spec.rules.affinities.is_empty(), Reverse(demands), task.service)
         });
         let (mut originals, mut stranded) = (BTreeMap::new(), Vec::new());
         let mut moved = BTreeMap::<ServiceId, Vec<NodeId>>::new();
         let mut failed = BTreeMap::<ServiceId, StrandedTasks>::new();
+        let mut overcommitted = BTreeMap::<ServiceId, StrandedTasks>::new();
         for task in tasks {
             let moved = moved.entry(task.service).or_default();
             let networks = networks_of(state, &task.spec).unwrap_or_default();
             let mut need =
                 Need::of(task, Vec::new(), &networks).under(peers.turn_to(task.service, &task.spec));
             need.data = self.data_without(lost, task);
-            if let Some(index) = self.next_fit(task, &need, others, moved) {
+            (need.measured_bytes, need.memory_rule) =
+                (state.unreserved_memory(task.service, &task.spec), MemoryRule::Steady);
+            let mut fit = self.next_fit(task, &need, others, moved);
+            if fit.is_none() {
+                need.memory_rule = MemoryRule::Ignored;
+                fit = self.next_fit(task, &need, others, moved);
+                let measured_bytes = need.measured_bytes + task.spec.task.reservations.memory_bytes;
+                if fit.is_some() && measured_bytes > 0 {
+                    let tasks = || StrandedTasks { measured_bytes, lacks_capacity: true, ..name(lost, task) };
+                    overcommitted.entry(task.service).or_insert_with(tasks).tasks += 1;
+                }
+            }
+            if let Some(index) = fit {
                 originals.entry(index).or_insert_with(|| others[index].clone());
                 others[index].take(&need);
                 peers.join(task.service, &others[index]);
@@ -103,6 +118,7 @@ impl<'a> Trial<'a> {
                 stranded.push(StrandedTasks { is_outage: !continues, ..tasks });
             }
         }
+        stranded.extend(overcommitted.into_values());
         stranded
     }
 
@@ -155,13 +171,17 @@ fn missing_data<'n>(need: &'n Need<'_>) -> Option<&'n str> {
     need.data.as_ref().filter(|(_, nodes)| nodes.is_empty()).map(|(name, _)| name.as_str())
 }
 
-fn describe(lost: NodeId, task: &Task, need: &Need<'_>, others: &[NodeCapacity<'_>]) -> StrandedTasks {
-    let mut stranded = StrandedTasks {
+fn name(lost: NodeId, task: &Task) -> StrandedTasks {
+    StrandedTasks {
         node_id: lost.to_string(),
         service: task.spec.name.to_string(),
         stack: stack_of(&task.spec.labels).unwrap_or_default().to_owned(),
         ..Default::default()
-    };
+    }
+}
+
+fn describe(lost: NodeId, task: &Task, need: &Need<'_>, others: &[NodeCapacity<'_>]) -> StrandedTasks {
+    let mut stranded = name(lost, task);
     if let Some(volume) = missing_data(need) {
         return StrandedTasks { volume: volume.to_owned(), ..stranded };
     }

@@ -3,12 +3,18 @@
 //!
 //! A service's tasks are counted when its turn comes, so nothing has to be kept of where all others have theirs.
 
-use super::{filter::Need, node_capacity::NodeCapacity};
+use super::{
+    filter::{MemoryRule, Need},
+    node_capacity::{NodeCapacity, Outgoing},
+};
 use crate::{
     queries::{contacts::Liveness, failover::reachable_tasks_by_node},
-    state::State,
+    state::{
+        State,
+        derived::tasks::{holds_node, is_live},
+    },
 };
-use proto::model::{GenericResources, NodeId, ServiceId};
+use proto::model::{GenericResources, NodeId, ServiceId, Task};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Deref,
@@ -44,6 +50,10 @@ pub(super) struct NodeSet<'a> {
     own: Vec<usize>,
     /// Where tasks were placed of the services that have more than one turn.
     returning: BTreeMap<ServiceId, Vec<usize>>,
+    /// The places of those that have predecessors of the tasks being placed.
+    outgoing: Vec<usize>,
+    /// Whether a task on any of them has measured memory.
+    has_measured: bool,
 }
 
 impl<'a> Deref for NodeSet<'a> {
@@ -70,8 +80,10 @@ impl<'a> NodeSet<'a> {
         let all: Vec<NodeCapacity<'a>> = all.collect();
         Self {
             busyness: all.iter().map(busyness).collect(),
+            has_measured: all.iter().any(|room| room.measured_bytes > 0),
             all,
             own: Vec::new(),
+            outgoing: Vec::new(),
             returning: BTreeMap::new(),
         }
     }
@@ -101,6 +113,9 @@ impl<'a> NodeSet<'a> {
         for place in self.own.drain(..) {
             self.all[place].own = 0;
         }
+        for place in self.outgoing.drain(..) {
+            self.all[place].outgoing = Outgoing::default();
+        }
         if has_tasks {
             for (node, tasks) in reachable_tasks_by_node(state, service) {
                 self.place_of(node).into_iter().for_each(|place| self.count(place, tasks));
@@ -108,6 +123,40 @@ impl<'a> NodeSet<'a> {
         }
         for place in self.returning.get(&service).cloned().unwrap_or_default() {
             self.count(place, 1);
+        }
+    }
+
+    /// Notes the predecessors of a task of the current service.
+    pub fn count_outgoing(&mut self, state: &State, task: &Task) {
+        for old in state.tasks_in(task.service, task.slot).filter(|old| holds_node(old)) {
+            let Some(place) = old.node.and_then(|node| self.place_of(node)) else { continue };
+            let (room, bytes) =
+                (&mut self.all[place], u128::from(state.unreserved_memory(old.service, &old.spec)));
+            if is_live(old) {
+                let is_update = old.task_version != task.task_version;
+                room.outgoing.tasks =
+                    (room.outgoing.tasks + u32::from(is_update)).min(room.own).min(room.tasks);
+                room.outgoing.running_bytes += bytes;
+            } else {
+                room.outgoing.stopping_bytes += bytes;
+            }
+            self.outgoing.push(place);
+        }
+    }
+
+    /// Returns whether the spread omits any task of the current service.
+    pub fn has_outgoing(&self) -> bool {
+        self.outgoing.iter().any(|&place| self.all[place].outgoing.tasks > 0)
+    }
+
+    /// Returns the strictest rule that can affect a task's node.
+    pub fn memory_rule(&self, need: &Need<'_>) -> MemoryRule {
+        if !self.has_measured && need.measured_bytes == 0 {
+            MemoryRule::Ignored
+        } else if self.outgoing.iter().any(|&place| self.all[place].outgoing.running_bytes > 0) {
+            MemoryRule::Overlap
+        } else {
+            MemoryRule::Steady
         }
     }
 
@@ -122,6 +171,7 @@ impl<'a> NodeSet<'a> {
     /// Leases what a task needs on a node; gives the generic resources that are its own.
     pub fn take(&mut self, place: usize, need: &Need<'_>) -> GenericResources {
         self.note(place, need);
+        self.has_measured |= need.measured_bytes > 0;
         let generic = self.all[place].take(need);
         self.busyness[place] = busyness(&self.all[place]);
         generic

@@ -48,7 +48,10 @@ impl Score {
             // The fullest first, and where nothing is reserved the one with most tasks.
             return Self::new([room.free_permille, u32::MAX - room.tasks, 0], place);
         }
-        Self::new([room.own, room.tasks, u32::MAX - room.free_permille], place)
+        Self::new(
+            [room.own - room.outgoing.tasks, room.tasks - room.outgoing.tasks, u32::MAX - room.free_permille],
+            place,
+        )
     }
 
     /// The place of the node.
@@ -101,7 +104,10 @@ impl Branch {
         }
         let (mut branches, mut order) = (BTreeMap::new(), BTreeSet::new());
         for (value, [members, own]) in by_value {
-            order.insert((own.iter().map(|&place| rooms[place].own).sum(), value.clone()));
+            order.insert((
+                own.iter().map(|&place| rooms[place].own - rooms[place].outgoing.tasks).sum(),
+                value.clone(),
+            ));
             branches.insert(value, Branch::grow(rooms, need, rest, members, own));
         }
         Branch::Fork { branches, order }

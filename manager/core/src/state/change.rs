@@ -421,6 +421,13 @@ pub enum Change {
         /// The new source.
         source: Option<Box<Source>>,
     },
+    /// Records the memory that a task of a service uses; ignored if the service is gone.
+    SetMeasuredMemory {
+        /// The service.
+        service: ServiceId,
+        /// Zero if it uses too little to count.
+        bytes: u64,
+    },
 }
 
 /// A run of a job to begin.

@@ -25,6 +25,7 @@ impl Change {
             | Change::SetVips { service, .. }
             | Change::SetAutoscaling { service, .. }
             | Change::SetImageWatch { service, .. }
+            | Change::SetMeasuredMemory { service, .. }
             | Change::LeaveData { service, .. }
             | Change::SetCron { service, .. }
             | Change::SetJobRun { service, .. } => ObjectId::Service(*service),

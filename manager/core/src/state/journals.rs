@@ -30,7 +30,7 @@ struct Journal {
 }
 
 /// The feature levels that have a golden journal, each with its number of `Change` variants.
-const JOURNALS: &[(u32, usize)] = &[(7, 39), (12, 46), (13, 53), (14, 54), (15, 54)];
+const JOURNALS: &[(u32, usize)] = &[(7, 39), (12, 46), (13, 53), (14, 54), (15, 55)];
 
 /// Builds a journal that contains every `Change` variant.
 fn eventful() -> Journal {
@@ -96,6 +96,7 @@ fn eventful() -> Journal {
     let mut run = harness.service(report).job.clone().unwrap();
     run.failures += 1;
     harness.change(Change::SetJobRun { service: report, run });
+    harness.change(Change::SetMeasuredMemory { service: web, bytes: 320 << 20 });
     harness.apply(&payload::remove(&harness.state, &harness.payload(unused)).unwrap());
     harness.apply(&network::remove(&harness.state, &harness.state.network(spare).unwrap().clone()).unwrap());
     let shop = harness.state.stacks().next().unwrap().clone();

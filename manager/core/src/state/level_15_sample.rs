@@ -83,6 +83,8 @@ pub(super) fn add(harness: &mut TestHarness) {
     web.rollout.as_mut().unwrap().step = Some(STEP);
     web.rollout.as_mut().unwrap().unplaced = 2.try_into().ok();
     harness.change(Change::PutService(Box::new(web)));
+    let service = harness.state.service_named(&name("web")).unwrap().id;
+    harness.change(Change::SetMeasuredMemory { service, bytes: 320 << 20 });
     let mut shop = Stack::clone(harness.state.stack_named(&name("shop")).unwrap());
     Arc::make_mut(&mut shop.spec).variables = variables();
     harness.change(Change::PutStack(Box::new(shop)));
@@ -112,6 +114,7 @@ pub(super) fn assert_present(state: &State) {
     assert_eq!(Vec::from_iter(hosts), [Some(host())]);
     let web = state.service_named(&name("web")).unwrap();
     assert!(web.spec.ports[0].is_filtered && web.spec.update.pause_is_explicit);
+    assert_eq!(state.measured_memory(web.id), 320 << 20);
     assert!(web.rollout.as_ref().unwrap().rolls_back);
     assert_eq!((&web.spec.update.canary_steps, web.spec.update.step_length().as_secs()), (&vec![5, 25], 30));
     assert_eq!(web.rollout.as_ref().unwrap().step, Some(STEP));

@@ -57,6 +57,11 @@ impl State {
         self.has_level(SINGLE_COPY_LEVEL)
     }
 
+    /// Returns whether the cluster's feature level has the measured memory of services.
+    pub(crate) fn has_measured_memory(&self) -> bool {
+        self.has_level(SINGLE_COPY_LEVEL)
+    }
+
     /// Returns whether the cluster's feature level has volume records.
     pub(super) fn records_volumes(&self) -> bool {
         self.has_level(VOLUMES_LEVEL)

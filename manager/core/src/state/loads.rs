@@ -26,6 +26,8 @@ pub(crate) struct Load {
     pub nano_cpus: u128,
     /// Reserved memory.
     pub memory_bytes: u128,
+    /// The measured memory of the tasks that reserve none.
+    pub measured_bytes: u128,
     /// The tasks that are meant to be ready or to run. One on its way out holds what it has, but is none to spread against.
     pub tasks: u32,
     /// How many tasks have each port of the node itself.
@@ -114,11 +116,28 @@ impl State {
             before.into_iter().for_each(|was_live| load.leave(task, was_live));
             now.into_iter().for_each(|_| load.enter(task));
         });
+        let measured = self.unreserved_memory(task.service, &task.spec);
+        self.replace_measured(task, before.map_or(0, |_| measured), now.map_or(0, |_| measured));
+    }
+
+    /// Replaces a task's part of the measured memory on its node.
+    pub(super) fn replace_measured(&mut self, task: &Task, before: u64, now: u64) {
+        if before != now
+            && let Some(on) = task.node.and_then(|node| self.on_nodes.get_mut(&node))
+        {
+            let measured = &mut Arc::make_mut(on).load.measured_bytes;
+            *measured = *measured + u128::from(now) - u128::from(before);
+        }
     }
 
     /// Takes a task out of what is known of its node.
     pub(super) fn forget_on_node(&mut self, task: &Task) {
         let Some(node) = task.node else { return };
+        self.replace_measured(
+            task,
+            share(task).map_or(0, |_| self.unreserved_memory(task.service, &task.spec)),
+            0,
+        );
         let Some(OnNode { tasks, load }) = self.on_nodes.get_mut(&node).map(Arc::make_mut) else { return };
         tasks.remove_mut(&task.id);
         share(task).into_iter().for_each(|was_live| load.leave(task, was_live));

@@ -42,6 +42,7 @@ mod level_8_sample;
 mod level_9_sample;
 mod levels;
 mod loads;
+mod measured_memory;
 mod migrate;
 mod part;
 mod query;
@@ -175,6 +176,7 @@ pub struct State {
     /// By stack name.
     project_paths: Map<Name, Arc<ProjectPaths>>,
     releases: Map<StackId, Arc<History>>,
+    measured_memory: Map<ServiceId, u64>,
     /// What people did.
     audit: Audit,
     touched: Touched,

@@ -70,6 +70,8 @@ struct Flat<T> {
     alerts: Arc<Alerts>,
     #[serde(default, skip_serializing_if = "Sources::is_empty")]
     sources: Arc<Sources>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    measured_memory: Vec<(ServiceId, u64)>,
 }
 
 /// A task whose spec is named by its place in [`Flat::specs`].
@@ -177,6 +179,7 @@ impl State {
             backups: self.backups.clone(),
             alerts: self.alerts.clone(),
             sources: self.sources.clone(),
+            measured_memory: self.measured_memory.iter().map(|(service, it)| (*service, *it)).collect(),
             catalog: self.catalog.clone(),
             certificates: self.certificates().cloned().collect(),
             acme_account: self.acme_account().cloned(),
@@ -210,6 +213,8 @@ impl State {
             state.index_routes(None, Some(&*service));
             state.services.insert_mut(service.id, service);
         }
+        // Before the tasks, whose nodes' loads include it.
+        state.measured_memory = image.measured_memory.into_iter().collect();
         for SnapshotTask { spec, task } in image.tasks {
             let spec = image.specs.get(spec as usize).ok_or(StateSnapshotError::NoSpec(spec))?;
             let task = task.with_spec(spec.clone());

@@ -69,7 +69,7 @@ impl<'a> Pools<'a> {
                 weight.into_iter().for_each(|weight| need.pass_over(weight));
                 Some(nodes.into_iter().filter_map(|node| rooms.place_of(node)).collect())
             }
-            None if is_plain(need) => return Source::Pool(self.pool(rooms, need)),
+            None if is_plain(need) && !rooms.has_outgoing() => return Source::Pool(self.pool(rooms, need)),
             None => None,
         };
         Source::Tree(Tree::grow(rooms, need, among.unwrap_or_else(|| (0..rooms.len()).collect())))

@@ -2,10 +2,12 @@
 
 mod addresses;
 mod costs;
+mod measured_memory;
 mod oracle;
 mod pools;
 mod rules;
 mod rules_kept;
+mod updates;
 mod waiting;
 
 use crate::{

@@ -211,6 +211,10 @@ impl State {
             Change::DropEditions { payload, editions } => Ok(self.drop_editions(*payload, editions)),
             Change::DeletePayload(id) => self.delete_payload(*id).map(Some),
             Change::SetImageWatch { service, watch } => Ok(self.set_image_watch(*service, watch)),
+            Change::SetMeasuredMemory { service, bytes } => {
+                self.set_measured_memory(*service, *bytes);
+                Ok(None)
+            }
             Change::SetJobRun { service, run } => Ok(self.set_job_run(*service, run)),
             Change::SetCron { service, cron, run } => {
                 Ok(self.set_cron(*service, cron.as_deref(), run.as_ref()))

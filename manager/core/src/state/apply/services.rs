@@ -61,6 +61,7 @@ impl State {
             self.trim_homes(&service.spec.name);
         }
         self.services.remove_mut(&id);
+        self.measured_memory.remove_mut(&id);
         self.forget_service(id);
         Ok(deleted(ObjectId::Service(id)))
     }
