@@ -159,9 +159,8 @@ impl World {
             }
             Event::Rollback { service } => {
                 let Some(id) = pick(services(harness), service) else { return };
-                if harness.service(id).previous.is_some() {
-                    harness.rollback(id);
-                }
+                // There may be no previous spec, or its network may be gone.
+                let _ = harness.go_back(id, Default::default());
             }
             Event::Repeat { service } => {
                 let Some(id) = pick(services(harness), service) else { return };
