@@ -5,7 +5,6 @@
 
 use crate::{
     config::{CacheReclaimer, WorkerConfig},
-    containers::PruneLayersError,
     log_archive::LogArchive,
 };
 use nix::sys::statvfs::statvfs;
@@ -17,6 +16,7 @@ use proto::{
     model::{DiskCondition, Reclaimed, Timestamp},
 };
 use std::{
+    error::Error,
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -38,7 +38,7 @@ const PAUSE: Duration = Duration::from_secs(60);
 const NAMES_MAX: usize = 10;
 
 /// Removes the layers of ended tasks, and returns the bytes freed. Blocking.
-pub(crate) type LayerPruner = Arc<dyn Fn() -> Result<u64, PruneLayersError> + Send + Sync>;
+pub(crate) type LayerPruner = Arc<dyn Fn() -> Result<u64, Box<dyn Error + Send + Sync>> + Send + Sync>;
 
 /// Watches the disks of the node's tasks and images.
 pub(crate) struct Disks {
@@ -137,7 +137,7 @@ impl Disks {
         match blocking(move || if is_low() { prune() } else { Ok(0) }).await {
             Ok(0) => {}
             Ok(freed) => info!(freed, "disk space low; removed the layers of ended tasks"),
-            Err(error) => debug!(error = %Chain(&error), "layers of ended tasks remain"),
+            Err(error) => debug!(error = %Chain(&*error), "layers of ended tasks remain"),
         }
     }
 

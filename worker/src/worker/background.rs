@@ -87,7 +87,7 @@ async fn detect_peer_failures(id: NodeId, node: Arc<Node>) {
 
 async fn watch_disks(node: Arc<Node>, build_cache: Option<CacheReclaimer>) {
     let (disks, logs) = (node.disks.clone(), node.log_archive.clone());
-    disks.watch(build_cache, logs, Arc::new(move || crate::containers::prune_layers(&node))).await;
+    disks.watch(build_cache, logs, Arc::new(move || Ok(crate::containers::prune_layers(&node)?))).await;
 }
 
 pub(super) async fn serve_dns(node: Arc<Node>) {

@@ -14,8 +14,7 @@ use super::{
     stacks::STACK_VOLUMES_MAX,
 };
 use crate::{
-    queries::backups::set_of,
-    reboots,
+    queries::{backups::set_of, reboots},
     state::{
         State, Transaction,
         records::{

@@ -14,6 +14,7 @@ pub(crate) mod followers;
 pub mod host_directories;
 pub mod ownership;
 pub mod placement;
+pub(crate) mod reboots;
 pub(crate) mod replication;
 pub(crate) mod slots;
 pub mod taints;

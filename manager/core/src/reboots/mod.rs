@@ -12,10 +12,14 @@ mod checks;
 #[cfg(test)]
 mod tests;
 
+pub use crate::queries::reboots::ordered;
 use crate::{
     Decision,
     moment::Moment,
-    queries::contacts::Liveness,
+    queries::{
+        contacts::Liveness,
+        reboots::{host, running},
+    },
     scheduler::stranded_tasks,
     state::{
         State, Transaction,
@@ -24,8 +28,8 @@ use crate::{
 };
 pub use checks::Obstacle;
 use proto::model::{
-    Cluster, Node, NodeId, NodeState, Timestamp,
-    reboots::{HostStatus, REBOOT_TIMEOUT, Reboot, RebootRound},
+    Cluster, Node, NodeState, Timestamp,
+    reboots::{REBOOT_TIMEOUT, Reboot, RebootRound},
 };
 use std::time::Duration;
 
@@ -75,28 +79,6 @@ pub fn request(
         }
     }
     Ok((store(cluster, round, now), pauses))
-}
-
-/// Returns the boot that a node is to end now.
-pub fn ordered(state: &State, node: NodeId) -> Option<&str> {
-    let cluster = state.cluster()?;
-    let round = running(cluster).filter(|round| round.generation == cluster.generation.number)?;
-    round.current.as_ref().filter(|it| it.node == node).map(|it| it.boot_id.as_str())
-}
-
-/// Returns whether a round is in progress.
-pub(crate) fn is_running(state: &State) -> bool {
-    state.cluster().is_some_and(|cluster| running(cluster).is_some())
-}
-
-/// Returns whether a node that still counts as ready is about to go down.
-pub(crate) fn is_imminent(state: &State) -> bool {
-    let is_ordered = |node: &Node| {
-        ordered(state, node.id).is_some_and(|boot| host(node).is_some_and(|it| it.boot_id == boot))
-    };
-    state
-        .nodes()
-        .any(|node| node.status.state == NodeState::Ready && (node.is_shutting_down() || is_ordered(node)))
 }
 
 /// Advances the round by one step, or starts one in the window.
@@ -214,14 +196,6 @@ fn automatic(state: &State, cluster: &Cluster, now: Timestamp, liveness: &Livene
 fn window_age(cluster: &Cluster, now: Timestamp, liveness: &Liveness) -> Option<Duration> {
     let (window, wall) = (cluster.spec.reboot_window.as_ref()?, liveness.wall(now));
     Some(wall.since(window.last_in(&window.zone().unwrap_or_default(), wall)?)).filter(|age| *age < WINDOW)
-}
-
-fn running(cluster: &Cluster) -> Option<&RebootRound> {
-    cluster.reboots.as_ref().filter(|round| round.ended_at.is_none())
-}
-
-fn host(node: &Node) -> Option<&HostStatus> {
-    node.description.as_ref()?.host.as_ref()
 }
 
 fn new_round(cluster: &Cluster, now: Timestamp) -> RebootRound {

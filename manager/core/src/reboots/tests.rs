@@ -1,6 +1,8 @@
 use super::*;
 use crate::testing::{BROKEN_IMAGE, TestHarness, node, service};
 use proptest::{collection, prelude::*};
+use proto::model::NodeId;
+use proto::model::reboots::HostStatus;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
