@@ -50,7 +50,15 @@ pub(super) fn check(state: &State, task: &Task, node: &Node, liveness: &Liveness
     {
         return Ok(());
     }
-    if may_end_a_reservation(state, task) {
+    // The scheduler omits the predecessors of all tasks that it places together, and the oracle only this one's.
+    let overlaps = |old: &Task| {
+        let mut slot = state.tasks_in(old.service, old.slot);
+        old.slot != task.slot
+            && old.is_runnable()
+            && old.task_version != task.task_version
+            && slot.any(|new| new.task_version == task.task_version)
+    };
+    if may_end_a_reservation(state, task) || state.tasks_of(task.service).any(|it| overlaps(it)) {
         return Ok(());
     }
     match oracle::best(state, task, |id| liveness.is_connected(id)) {

@@ -262,9 +262,11 @@ mod tests {
         let web = harness.create(service("web").order(RolloutOrder::StartFirst));
         harness.settle();
         let second = harness.add(node(2));
+        harness.edit_node(first, |node| node.spec.availability = Availability::Pause);
         harness.update_image(web, "app:2");
         harness.pass();
         assert!(harness.live(web).iter().any(|task| task.node == Some(second)));
+        harness.edit_node(first, |node| node.spec.availability = Availability::Active);
         harness.drain(second);
         harness.settle();
         let live = harness.live(web);

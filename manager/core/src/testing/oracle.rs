@@ -100,9 +100,13 @@ impl<'a> NodeOccupancy<'a> {
     fn rank(&self, task: &Task) -> impl Ord + use<> {
         let taints = self.taints(task).map(|_| WEIGHT_MAX);
         let cost: u32 = self.broken(task).into_iter().flatten().chain(taints).sum();
+        let is_replaced = |it: &Task| {
+            it.service == task.service && it.slot == task.slot && it.task_version != task.task_version
+        };
         let own_on = |node| {
             on(self.state, node)
                 .filter(|it| it.service == task.service && is_live(it) && !is_lost(self.state, it))
+                .filter(|it| !is_replaced(it))
                 .count()
         };
         let mut beside: Vec<&Node> = self.state.nodes().map(AsRef::as_ref).collect();
@@ -121,7 +125,10 @@ impl<'a> NodeOccupancy<'a> {
         let (own, all) = (own_on(self.node.id) as u64, others.iter().filter(|it| is_live(it)).count() as u64);
         let of_cluster = self.state.cluster().map(|cluster| cluster.spec.strategy).unwrap_or_default();
         let score = match task.spec.task.rules.strategy.unwrap_or(of_cluster) {
-            PlacementStrategy::Spread => [own, all, u64::MAX - free],
+            PlacementStrategy::Spread => {
+                let replaced = others.iter().filter(|it| is_live(it) && is_replaced(it)).count() as u64;
+                [own, all - replaced, u64::MAX - free]
+            }
             PlacementStrategy::BinPack => [free, u64::MAX - all, 0],
         };
         (cost, branches, score, self.node.id)

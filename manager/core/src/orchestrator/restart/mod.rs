@@ -342,6 +342,8 @@ mod tests {
     fn the_task_before_stays_if_its_successor_is_lost_with_its_node() {
         let (mut harness, web) = harness(service("web").order(RolloutOrder::StartFirst));
         let old = harness.live(web)[0].clone();
+        harness
+            .edit_node(old.node.unwrap(), |node| node.spec.availability = proto::model::Availability::Pause);
         harness.update_image(web, "app:2");
         harness.pass();
         harness.agents_obey();
