@@ -53,6 +53,10 @@ fn a_node_whose_address_a_network_has_is_not_let_in() -> Result<()> {
     let says = "this node's address 10.66.0.7 is in subnet 10.66.0.0/24 of network `front`";
     ensure!(refused.contains(says) && refused.contains("--data-path-addr"), "{refused}");
     cluster.shoal_on("w1", &[&join("10.67.0.7")[..], &[&addr]].concat())?;
+    cluster.wait_until("w1 has registered its address", SOON, || {
+        let states = cluster.shoal(&["node", "ls", "--format", "{{.Status}}"])?;
+        Ok(states.lines().filter(|state| *state == "Ready").count() == 2 && !states.contains("Unknown"))
+    })?;
 
     let refused = cluster.refused(&["network", "create", "--subnet", "10.67.0.0/24", "back"])?;
     ensure!(refused.contains("contains 10.67.0.7, the address of node w1"), "{refused}");
