@@ -17,7 +17,8 @@ use std::{
 };
 use tokio::{process::Command, time::timeout};
 
-const SYSTEMCTL_TIMEOUT: Duration = Duration::from_secs(5);
+/// systemd responds slowly while it stops every unit, and a timeout skips the handover. Both fit into the unit's `TimeoutStopSec`.
+const SYSTEMCTL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The first descriptor that is handed over.
 const FIRST: RawFd = 3;
