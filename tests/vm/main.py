@@ -13,6 +13,7 @@ import installation
 import kernel
 import neighbors
 import reboots
+import rolling_reboots
 import sources
 from rig import Rig
 
@@ -38,6 +39,9 @@ SCENARIOS = [
     bridges.local_networks_are_linux_bridges,
     reboots.a_service_writes_to_an_nfs_volume,
     reboots.a_reboot_stops_containers_before_the_network_and_restarts_them,
+    rolling_reboots.two_services_run_on_both_servers,
+    rolling_reboots.each_server_is_rebooted_by_hand,
+    rolling_reboots.the_cluster_reboots_all_servers,
     neighbors.a_flushed_ruleset_is_restored,
     neighbors.containers_resolve_names_through_systemd_resolved,
     neighbors.network_managers_leave_our_interfaces_alone,
