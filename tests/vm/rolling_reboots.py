@@ -28,8 +28,7 @@ def each_server_is_rebooted_by_hand(rig):
         for guest in rig.guests:
             guest.reboot()
             wait_until_spread(rig)
-            # Under emulation, the handover can reach its time limit.
-            guest.sh("journalctl --boot=-1 --unit shoal --grep 'handover (is )?complete'")
+            check_handover(guest)
 
 
 def the_cluster_reboots_all_servers(rig):
@@ -40,9 +39,16 @@ def the_cluster_reboots_all_servers(rig):
             guest.cut_power()
             guest.power_on()
         wait_until_spread(rig)
+        for guest in rig.guests:
+            check_handover(guest)
         rig.manager.wait("status=$(shoal status || true); [[ $status == *ready* && $status != *reboot* ]]")
     rig.manager.sh("shoal service rm web ledger")
     rig.wait_for_traffic()
+
+
+def check_handover(guest):
+    """Under emulation, it can reach its time limit, but it must take place."""
+    guest.sh("journalctl --boot=-1 --unit shoal --grep 'handover (is )?complete'")
 
 
 def wait_until_spread(rig):
@@ -79,14 +85,15 @@ def steady_client(rig):
         eventually(check_progress, 3)
         yield
         eventually(check_progress, len(rows))
+        assert pages and all(thread.is_alive() for thread in threads), "a client has stopped"
     finally:
         stopping.set()
         for thread in threads:
             thread.join()
     failed = [page for page in pages if MARKER not in page]
-    assert not failed, f"{len(failed)} of {len(pages)} requests failed: {failed}"
     lost = rows - set(rig.manager.sh("shoal exec ledger cat /data/rows").split())
     assert not lost, f"lost rows: {lost}"
+    assert not failed, f"{len(failed)} of {len(pages)} requests failed: {set(failed)}"
     print(f"{len(pages)} pages and {len(rows)} rows", end=" ... ")
 
 

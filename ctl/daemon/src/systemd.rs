@@ -63,5 +63,9 @@ pub async fn is_host_stopping() -> bool {
     }
     let mut query = Command::new("systemctl");
     query.arg("is-system-running").env_remove("NOTIFY_SOCKET").kill_on_drop(true);
-    matches!(timeout(SYSTEMCTL_TIMEOUT, query.output()).await, Ok(Ok(output)) if output.stdout == b"stopping\n")
+    let output =
+        timeout(SYSTEMCTL_TIMEOUT, query.output()).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    output
+        .inspect_err(|error| tracing::warn!(%error, "cannot ask systemd whether the host is shutting down; no handover"))
+        .is_ok_and(|output| output.stdout == b"stopping\n")
 }
