@@ -157,6 +157,12 @@ impl Concerned {
                 all.services.insert(proxies.id, Part::default());
             }
         }
+        // Whether a task leaves a node that shuts down depends on the other nodes.
+        if both.into_iter().any(|state| state.nodes_changed_since(common).next().is_some()) {
+            for task in now.nodes_shutting_down().flat_map(|node| now.tasks_on(node.id)) {
+                all.add_slot(task.service, task.slot);
+            }
+        }
         for node in both.into_iter().flat_map(|state| state.nodes_changed_since(common)) {
             now.tasks_on(node).for_each(|task| all.add_slot(task.service, task.slot));
             now.services_everywhere().for_each(|service| all.add_slot(service, SlotKey::Node(node)));

@@ -46,7 +46,10 @@ pub(crate) fn moves(state: &State, task: &Task) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{ServiceBuilder, TestHarness, node, service};
+    use crate::{
+        reconcile::Reconciler,
+        testing::{ServiceBuilder, TestHarness, node, service},
+    };
     use proto::model::{DesiredState, RolloutOrder, ServiceId, TaskState};
 
     /// Runs a service on the first of two nodes, which then shuts down.
@@ -96,6 +99,21 @@ mod tests {
             harness.settle();
             assert_eq!(harness.live(id), before);
         }
+    }
+
+    #[test]
+    fn an_incremental_pass_moves_tasks_once_another_node_can_take_them() {
+        let mut harness = TestHarness::new();
+        let first = harness.add(node(1));
+        let web = harness.create(service("web").order(RolloutOrder::StartFirst));
+        harness.settle();
+        harness.shut_down(first);
+        let (mut reconciler, liveness) = (Reconciler::default(), harness.liveness.clone());
+        harness.decide(|state, now, ids| reconciler.pass(state, now, ids, &liveness));
+        assert_eq!(harness.live(web).len(), 1);
+        harness.add(node(2));
+        harness.decide(|state, now, ids| reconciler.pass(state, now, ids, &liveness));
+        assert_eq!(harness.live(web).len(), 2);
     }
 
     #[test]

@@ -97,7 +97,7 @@ pub(super) fn is_busy(state: &State, node: NodeId) -> bool {
         let place = Location::Node(node);
         sets.any(|set| set.repositories.contains(&place) || destinations(state, set).contains(&place))
     };
-    state.nodes().any(|it| it.is_shutting_down() && it.status.state == NodeState::Ready)
+    state.nodes_shutting_down().any(|it| it.status.state == NodeState::Ready)
         || state
             .backups()
             .active()

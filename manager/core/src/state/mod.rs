@@ -120,6 +120,7 @@ pub struct State {
     /// Those of which something is to be decided as time goes by: they have taints that are tolerated for a while, or were made
     /// managers in the place of others.
     nodes_aging: Set<NodeId>,
+    nodes_shutting_down: Set<NodeId>,
     services: Map<ServiceId, Arc<Service>>,
     networks: Map<NetworkId, Arc<Network>>,
     /// Those that carry the traffic of published ports: one at the most.

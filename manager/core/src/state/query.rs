@@ -80,6 +80,11 @@ impl State {
         self.nodes_aging.iter().filter_map(|&id| self.node(id))
     }
 
+    /// Returns the nodes whose hosts are shutting down, or have not returned from a shutdown.
+    pub(crate) fn nodes_shutting_down(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.nodes_shutting_down.iter().filter_map(|&id| self.node(id))
+    }
+
     /// A service.
     pub fn service(&self, id: ServiceId) -> Option<&Arc<Service>> {
         self.services.get(&id)

@@ -321,6 +321,7 @@ impl State {
             (&mut self.managers, node.manager.is_some()),
             (&mut self.nodes_away, node.status.state != NodeState::Ready),
             (&mut self.nodes_aging, ages),
+            (&mut self.nodes_shutting_down, node.is_shutting_down()),
         ];
         for (list, is_in) in lists {
             if is_in {
@@ -366,6 +367,7 @@ impl State {
         self.managers.remove_mut(&id);
         self.nodes_away.remove_mut(&id);
         self.nodes_aging.remove_mut(&id);
+        self.nodes_shutting_down.remove_mut(&id);
         self.touch_node(id);
         Ok(deleted(ObjectId::Node(id)))
     }
