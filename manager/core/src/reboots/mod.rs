@@ -127,10 +127,16 @@ fn advance(
     }
     round.pending.retain(|id| state.node(*id).is_some());
     round.pending.sort_by_key(|id| Some(*id) == liveness.leader);
-    let may_begin = !round.is_automatic || window_age(cluster, now, liveness).is_some();
-    let Some(node) = round.pending.first().and_then(|id| state.node(*id)).filter(|_| may_begin) else {
+    let Some(node) = round.pending.first().and_then(|id| state.node(*id)) else {
         return RebootRound { ended_at: Some(now), ..round };
     };
+    if round.is_automatic && window_age(cluster, now, liveness).is_none() {
+        let names = Vec::from_iter(round.pending.iter().map(|id| hostname(state, *id))).join(", ");
+        round
+            .errors
+            .push(format!("the window closed before {names}: wait for the next, or run `shoal node reboot`"));
+        return RebootRound { ended_at: Some(now), ..round };
+    }
     if checks::is_busy(state, node.id) {
         return round;
     }

@@ -160,6 +160,23 @@ fn a_window_reboots_the_nodes_that_ask_for_it_once() {
 }
 
 #[test]
+fn a_window_that_closes_reports_the_nodes_that_it_left_out() {
+    let mut harness = cluster(1, 2);
+    harness.edit_cluster(|cluster| cluster.spec.reboot_window = Some("0 3 * * *".parse().unwrap()));
+    harness.liveness.wall_ahead_ms = ((20_000 * 24 + 4) * 60 + 58) * 60_000 - harness.now.0;
+    for number in [2, 3] {
+        edit_host(&mut harness, id(number), |host| host.needs_reboot = true);
+    }
+    harness.run_for(MINUTE);
+    power_off(&mut harness, id(2));
+    harness.run_for(2 * MINUTE);
+    boot(&mut harness, id(2));
+    assert_eq!(obey(&mut harness), [0; 0]);
+    let errors = round(&harness).errors;
+    assert!(matches!(&errors[..], [it] if it.starts_with("the window closed before node-3:")), "{errors:?}");
+}
+
+#[test]
 fn no_window_follows_a_node_that_has_not_recovered() {
     let mut harness = cluster(1, 2);
     let web = harness.create(service("web").constraint("node.hostname==node-2"));
