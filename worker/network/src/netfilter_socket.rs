@@ -9,6 +9,7 @@ use crate::traffic;
 
 /// A blocking socket to netfilter in the namespace of the thread that opened it. It is closed on a thread of its own: the
 /// kernel has who closes one wait until nobody looks any more at what a transaction removed.
+#[derive(Debug)]
 pub(crate) struct NetfilterSocket(Option<Socket>);
 
 impl NetfilterSocket {

@@ -81,6 +81,7 @@ pub(crate) struct Tables {
 }
 
 /// A blocking socket to nftables in the namespace of the calling thread.
+#[derive(Debug)]
 pub(crate) struct Dump(pub(crate) NetfilterSocket);
 
 impl Dump {

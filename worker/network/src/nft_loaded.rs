@@ -74,10 +74,14 @@ impl Loaded {
 
     /// Takes over what a look at a copy of this showed, unless it was loaded anew since.
     pub(crate) fn catch_up(&mut self, copied: &Self, seen: Self) {
-        let generation = |loaded: &Self| loaded.tables.as_ref().map(|tables| tables.generation);
-        if generation(self) == generation(copied) {
+        if self.generation() == copied.generation() {
             *self = seen;
         }
+    }
+
+    /// Returns the generation of the ruleset in which the tables were last seen unchanged.
+    pub(crate) fn generation(&self) -> Option<u32> {
+        self.tables.as_ref().map(|tables| tables.generation)
     }
 
     /// Changes elements, and reckons what the kernel has then instead of reading it, which would cost as much as all of it.
