@@ -45,8 +45,8 @@ impl Hierarchies {
     /// What a cgroup has used so far.
     pub fn usage(&self, path: &Path) -> CgroupUsage {
         let text = |file: &str| {
-            let folders = self.all.iter().map(|one| one.folder(path));
-            folders.filter_map(|folder| fs::read_to_string(folder.join(file)).ok()).next().unwrap_or_default()
+            let hierarchy = file.split_once('.').and_then(|(controller, _)| self.of(controller));
+            hierarchy.and_then(|it| fs::read_to_string(it.folder(path).join(file)).ok()).unwrap_or_default()
         };
         match self.version {
             CgroupVersion::V1 => version_1(text),
