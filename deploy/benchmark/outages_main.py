@@ -17,7 +17,12 @@ from report import facts
 from samples import Samples
 from swarm import Swarm
 
-OTHERS = {"volume": measures.volume, "idle": measures.idle}
+OTHERS = {
+    "volume": measures.volume,
+    "idle": measures.idle,
+    "tasks": measures.tasks,
+    "handover": measures.handover,
+}
 NO_IPVS = "Swarm was not measured: its published ports need IPVS, which this kernel lacks. Use --swarm-vm."
 
 
@@ -65,6 +70,7 @@ def tables(ours: Samples, swarm: Samples, seconds: int) -> list[str]:
     )
     lines += traffic_table([ours], DISTURBANCES, measures.UNUSED, caption)
     goals = {measures.RESTARTED: "0", **dict.fromkeys(measures.IDLE.values(), "0.5")}
+    goals |= {measures.FULL_DAEMON: "2", measures.FULL_NODE: "", measures.HANDOVER: "5"}
     if rows := [row(title, value, goal) for title, goal in goals.items() if (value := cell(ours, title))]:
         lines += ["", row("Measurement", "Shoal", "Goal"), row(*["---"] * 3), *rows]
     return lines

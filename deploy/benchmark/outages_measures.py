@@ -2,17 +2,20 @@
 
 import contextlib
 import os
+import signal
+import tempfile
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from itertools import pairwise
 from pathlib import Path
+from unittest.mock import patch
 
 import faults
 from cluster import Cluster, sleeping, wait
 from images_cluster import run
 from main import SETTLE_SECONDS
-from measures import IDLE_SECONDS
+from measures import IDLE_SECONDS, cpu_seconds
 from outages_client import HOST, TIMEOUT_SECONDS, Request, load
 from outages_faults import cut_link, delay, drop, in_fabric, power_off, restart_daemon
 from samples import Samples
@@ -31,6 +34,11 @@ DISTURBANCE_SECONDS = 10
 FAILED, SLOW, LAST, UNUSED = "Failed", "Slow", "Last failed or slow, s", "Longest unused backend, s"
 RESTARTED = f"Tasks with a volume that an outage of {OUTAGE_SECONDS} s restarts"
 IDLE = {role: f"Idle {role}, % of a core" for role in ("leader", "follower", "worker")}
+MANY_TASKS, MOVING_TASKS = 200, 20
+FULL_DAEMON = f"Idle leader with {MANY_TASKS} tasks, its daemon, % of a core"
+FULL_NODE = f"Idle leader with {MANY_TASKS} tasks, all processes, % of a core"
+HANDOVER = f"Handover of {MOVING_TASKS} tasks, s"
+SERVER = ("/bin/sh", "-c", "hostname >/tmp/index.html; exec httpd -f -h /tmp")
 
 
 class Deployment:
@@ -45,8 +53,7 @@ class Deployment:
             option = f"--route={HOST}:80,tls=off"
             self.ports["route"] = 80
         service = ("--name=web", "--mode=global", "--stop-signal=SIGKILL", f"--publish={PORT}:80", option)
-        server = ("/bin/sh", "-c", "hostname >/tmp/index.html; exec httpd -f -h /tmp")
-        cluster.cli("service", "create", "-d", *service, IMAGE, *server)
+        cluster.cli("service", "create", "-d", *service, IMAGE, *SERVER)
         self.address = cluster.cli("node", "inspect", "--format", "{{.Status.Addr}}", ENTRY).strip()
         wait(lambda: len(cluster.running("web")) == NODES, poll=0.5)
         self.backends = self.warm_up()
@@ -145,6 +152,56 @@ def idle(deployment: Deployment, samples: Samples) -> None:
     for role, node in nodes.items():
         used = node_cpu_seconds(deployment.cluster, node) - before[role]
         samples.add(IDLE[role], 100 * used / IDLE_SECONDS)
+
+
+def tasks(deployment: Deployment, samples: Samples) -> None:
+    """Measures an idle leader that runs many services. A quarter of them have a health check."""
+    cluster, node = deployment.cluster, deployment.leader
+    for number in range(MANY_TASKS):
+        check = () if number % 4 else ("--health-cmd=true",)
+        cluster.create(f"s{number}", 1, f"--constraint=node.hostname=={node}", *check)
+    wait(lambda: len(sleeping()) == MANY_TASKS, poll=1)
+    # One period of the load history, and two of the health checks.
+    seconds = 60
+    time.sleep(seconds)
+    daemon, processes = cpu_seconds(cluster.daemon(node)), node_cpu_seconds(cluster, node)
+    time.sleep(seconds)
+    samples.add(FULL_DAEMON, 100 * (cpu_seconds(cluster.daemon(node)) - daemon) / seconds)
+    samples.add(FULL_NODE, 100 * (node_cpu_seconds(cluster, node) - processes) / seconds)
+
+
+def handover(deployment: Deployment, samples: Samples) -> None:
+    """Times a daemon from SIGTERM until its exit, while a mock of systemctl reports a shutdown."""
+    cluster, names = deployment.cluster, [f"s{number}" for number in range(MOVING_TASKS)]
+
+    def set_others(availability: str) -> None:
+        for node in ("m1", "m2", "m3", ENTRY):
+            cluster.cli("node", "update", f"--availability={availability}", node)
+
+    def nodes() -> list[str]:
+        return [node for name in names for _, node in cluster.running(name)]
+
+    set_others("pause")
+    for port, name in enumerate(names, PORT + 1):
+        options = (f"--name={name}", "--stop-signal=SIGKILL", f"--publish={port}:80")
+        cluster.cli("service", "create", "-d", *options, IMAGE, *SERVER)
+    wait(lambda: nodes() == [VICTIM] * MOVING_TASKS)
+    set_others("active")
+    with tempfile.TemporaryDirectory(prefix="shoal-bench-") as scratch:
+        systemctl = Path(scratch, "systemctl")
+        systemctl.write_text("#!/bin/sh\necho stopping\n")
+        systemctl.chmod(0o755)
+        path = f"{scratch}:{os.environ['PATH']}"
+        with patch.dict(os.environ, NOTIFY_SOCKET=f"{scratch}/notify", PATH=path):
+            restart_daemon(cluster, VICTIM)
+        time.sleep(SETTLE_SECONDS)
+        pid, start = cluster.daemon(VICTIM), time.monotonic()
+        os.kill(pid, signal.SIGTERM)
+        wait(lambda: faults.namespace_of(pid) is None, 60)
+        seconds = time.monotonic() - start
+    if len(after := nodes()) != MOVING_TASKS or VICTIM in after:
+        raise RuntimeError(f"after {seconds:.1f} s, the tasks run on {' '.join(after)}")
+    samples.add(HANDOVER, seconds)
 
 
 def node_cpu_seconds(cluster: Cluster, node: str) -> float:
