@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import socket
 import threading
+import time
 
 from guest import TIMEOUT, eventually
 from rig import IMAGE, MARKER
@@ -93,12 +94,13 @@ def steady_client(rig):
     failed = [page for page in pages if MARKER not in page]
     lost = rows - set(rig.manager.sh("shoal exec ledger cat /data/rows").split())
     assert not lost, f"lost rows: {lost}"
-    assert not failed, f"{len(failed)} of {len(pages)} requests failed: {set(failed)}"
+    assert not failed, f"{len(failed)} of {len(pages)} requests failed: {sorted(set(failed))}"
     print(f"{len(pages)} pages and {len(rows)} rows", end=" ... ")
 
 
 def request(rig, port, text):
     """Returns the response or the error. It tries the next address only if it cannot connect."""
+    start = time.strftime("%T", time.gmtime())
     for guest in rig.guests:
         try:
             connection = socket.create_connection((guest.address, port), 2)
@@ -110,5 +112,5 @@ def request(rig, port, text):
                 connection.sendall(text.encode())
                 return connection.makefile().read()
         except OSError as error:
-            return f"{guest.name}: {error!r}"
-    return "no server accepts a connection"
+            return f"{start} {guest.name}: {error!r}"
+    return f"{start} no server accepts a connection"
