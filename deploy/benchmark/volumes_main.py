@@ -49,6 +49,8 @@ def main() -> None:
         ):
             # A node that waits for the saturated disk must not lose its task.
             cluster.cli("swarm", "update", "--dispatcher-heartbeat=30s")
+            # An automatic snapshot would start while the data is written, and be taken for the first.
+            cluster.cli("swarm", "update", "--volume-backup=off")
             run(f"{given.repository}/deploy/example/make-database", "postgres", f"{scratch}/image.tar")
             cluster.cli("image", "load", "-q", "-i", f"{scratch}/image.tar")
             database.create(megabytes)
