@@ -106,7 +106,7 @@ pub use worker_core::{
     user_map::Remapping,
     volumes::{needs_volume, uses_volume},
 };
-pub use worker_network::{NetworkConfig, NodeKey, PrivateKey, check_encryption};
+pub use worker_network::{NetworkConfig, NodeKey, OverlayError, PrivateKey, check_encryption};
 pub use worker_runtime::{Stdin, socket_mounts::refresh as refresh_socket_mounts};
 
 #[cfg(test)]

@@ -2,8 +2,15 @@
 
 use crate::routes::{await_output, rejected, shoal, write};
 use anyhow::{Result, ensure};
-use std::{fs, os::unix::fs::PermissionsExt, path::PathBuf, process::Command};
-use tests::cluster::{Load, SOON, TestCluster, program};
+use std::{
+    fs,
+    io::{self, ErrorKind, Write},
+    net::TcpStream,
+    os::unix::fs::PermissionsExt,
+    path::PathBuf,
+    process::Command,
+};
+use tests::cluster::{Load, SOON, TestCluster, inside, program};
 
 fn script(cluster: &TestCluster, name: &str, content: &str) -> Result<PathBuf> {
     let path = PathBuf::from(write(cluster, name, &format!("#!/bin/sh\n{content}\n"))?);
@@ -71,6 +78,34 @@ fn a_leader_hands_over_before_its_host_shuts_down_and_returns_as_it_was() -> Res
 }
 
 #[test]
+fn a_host_that_shuts_down_rejects_new_connections_and_serves_the_open_ones() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_example("1")?;
+    let node = cluster.node("m1");
+    cluster.on(node.stop())?;
+    cluster.on(node.with_program(&under_systemd(&cluster)?).start())?;
+    shoal(&cluster, "service create -q --name web -p 8080:8080 example:1")?;
+    let connect = || inside(&cluster.outside(), || TcpStream::connect((node.addr(), 8080)));
+    cluster.wait_until("the port is served", SOON, || Ok(cluster.http("m1", "m1", 8080).is_ok()))?;
+
+    let mut open = connect()??;
+    open.write_all(b"GET / HTTP/1.0\r\n")?;
+    cluster.on(node.stop())?;
+    let refused = connect()?.map(drop).map_err(|error| error.kind());
+    ensure!(refused == Err(ErrorKind::ConnectionRefused), "{refused:?}");
+    let log = fs::read_to_string(node.log())?;
+    ensure!(log.contains("open connections to published ports open=1"), "{log}");
+    open.write_all(b"\r\n")?;
+    let response = io::read_to_string(open)?;
+    ensure!(response.contains(" 200 "), "{response}");
+
+    cluster.on(node.start())?;
+    cluster.wait_until("the port is served again", SOON, || Ok(connect()?.is_ok()))?;
+    shoal(&cluster, "service rm web")?;
+    cluster.finish()
+}
+
+#[test]
 fn node_reboot_waits_for_each_node_and_survives_the_reboot_of_its_own() -> Result<()> {
     let cluster = TestCluster::start(1, 1)?;
     cluster.load_example("1")?;
@@ -131,7 +166,7 @@ fn an_application_reaches_its_database_by_name_while_it_stops() -> Result<()> {
     cluster.on(node.stop())?;
     let mut stop = Command::new(program()?);
     stop.args(arguments.split_terminator('\0').skip(1)).arg("--stop-containers");
-    let output = tests::cluster::inside(&node.namespace(), || stop.output())??;
+    let output = inside(&node.namespace(), || stop.output())??;
     ensure!(output.status.success(), "{output:?}");
     await_log("up saved")?;
 

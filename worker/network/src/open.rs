@@ -113,6 +113,7 @@ impl Network {
             ipv6,
             awaited: Default::default(),
             ingress_relays: ingress_relays.clone(),
+            is_ingress_closed: false.into(),
             transport: tokio::sync::watch::Sender::new(transport),
             underlay: Underlay::new(config.underlay()),
         };

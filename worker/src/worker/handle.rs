@@ -16,12 +16,20 @@ use proto::{
     blocking,
     model::{NodeId, ServiceId, Task},
 };
-use std::sync::{Arc, atomic::Ordering};
-use tokio::sync::{mpsc, watch};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+use tokio::{
+    sync::{mpsc, watch},
+    time::{Instant, sleep},
+};
 use worker_core::edge::traffic::RequestSeries;
+use worker_network::OverlayError;
 
 /// Capacity of the channels between the parts of a worker.
 pub(super) const CHANNEL_CAPACITY: usize = 256;
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Gives the rest of the daemon access to a worker.
 #[derive(Clone)]
@@ -150,6 +158,19 @@ impl Handle {
     /// would keep sending requests to its stopped containers.
     pub fn set_host_stopping(&self) {
         self.node.is_host_stopping.store(true, Ordering::SeqCst);
+    }
+
+    /// Rejects new connections to the ingress ports, and waits for the open ones until `deadline`. Returns how many are left.
+    pub async fn drain_ingress(&self, deadline: Instant) -> Result<usize, OverlayError> {
+        let overlays = self.node.network.overlays();
+        overlays.close_ingress().await?;
+        loop {
+            let open = overlays.ingress_connections().await?;
+            if open == 0 || Instant::now() >= deadline {
+                return Ok(open);
+            }
+            sleep(DRAIN_POLL_INTERVAL).await;
+        }
     }
 
     /// Closes the DNS servers and the task store after the worker has ended, so that the next worker can take them over

@@ -17,9 +17,9 @@ use tokio::{sync::Mutex, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 use worker::{
-    BuildRunner, Connector, Containers, Facilities, Handle, NetworkConfig, RemapError, RequestSeries,
-    RunningPlugins, StandaloneContainers, Worker, WorkerConfig, WorkerError, describe, ledger::LedgerError,
-    own_network, users_in,
+    BuildRunner, Connector, Containers, Facilities, Handle, NetworkConfig, OverlayError, RemapError,
+    RequestSeries, RunningPlugins, StandaloneContainers, Worker, WorkerConfig, WorkerError, describe,
+    ledger::LedgerError, own_network, users_in,
 };
 use worker_images::{Hold, ImageId, ImageStore, StoreError};
 
@@ -170,6 +170,11 @@ impl Agent {
     /// Records that the host is shutting down, so that the managers do not wait for this node.
     pub fn set_host_stopping(&self) {
         self.handle.set_host_stopping();
+    }
+
+    /// See [`Handle::drain_ingress`].
+    pub async fn drain_ingress(&self, deadline: tokio::time::Instant) -> Result<usize, OverlayError> {
+        self.handle.drain_ingress(deadline).await
     }
 
     /// Stops the agent and closes its task store. Containers keep running.

@@ -14,7 +14,7 @@ use super::rules::Rules;
 use crate::edge::forwarded::LOOPBACK_ALIAS;
 use crate::network::nft_table::Table;
 use crate::network::port_dnat::PortDnat;
-use crate::network::{NodeShort, Opening, Relay, Subnets, UplinkAddresses};
+use crate::network::{Guard, NodeShort, Opening, Relay, Subnets, UplinkAddresses};
 
 /// All that the table depends on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +31,8 @@ pub struct Gate {
     pub ports: BTreeSet<Opening>,
     /// The clients that they and the host-mode ports admit.
     pub filter: PortFilter,
+    /// Whether new TCP connections from other hosts are rejected, because the host shuts down.
+    pub is_closed: bool,
 }
 
 impl Gate {
@@ -47,6 +49,7 @@ impl Gate {
             ipv6: rules.sides.iter().any(|side| side.router.is_ipv6()),
             ports: mesh.openings().collect(),
             filter: PortFilter::default(),
+            is_closed: false,
         })
     }
 
@@ -64,11 +67,7 @@ impl Gate {
         table.chain(
             "forward",
             Some("type filter hook forward priority filter; policy accept;"),
-            &[
-                format!("oifname {uplink:?} ip saddr {LOOPBACK_ALIAS} drop"),
-                format!("ct state new ct status & dnat == 0 oifname {uplink:?} drop"),
-                format!("ct state new iifname {uplink:?} drop"),
-            ],
+            &self.forward(&uplink),
         );
         table.chain(
             "input",
@@ -116,6 +115,22 @@ impl Gate {
 
     fn hand_over<'a>(&self, table: &'a str, link: &'a str) -> PortDnat<'a> {
         PortDnat { table, link, addresses: self.uplink, ipv6: self.ipv6 }
+    }
+
+    fn forward(&self, uplink: &str) -> Vec<String> {
+        let mut rules = vec![
+            format!("oifname {uplink:?} ip saddr {LOOPBACK_ALIAS} drop"),
+            format!("ct state new ct status & dnat == 0 oifname {uplink:?} drop"),
+            format!("ct state new iifname {uplink:?} drop"),
+        ];
+        if self.is_closed {
+            // The node's own containers may need the ports while they stop.
+            let own = Guard::link_groups();
+            rules.push(format!(
+                "ct state new oifname {uplink:?} meta iifgroup != {own} meta l4proto tcp reject with tcp reset"
+            ));
+        }
+        rules
     }
 
     fn postrouting(&self, uplink: &str) -> Vec<String> {

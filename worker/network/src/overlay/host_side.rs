@@ -1,6 +1,7 @@
 //! The host that the networks of a node are made on.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
 
 use tokio::sync::watch;
 use worker_core::network::{Guard, Relay, Subnets};
@@ -32,6 +33,8 @@ pub(crate) struct HostSide {
     pub(crate) awaited: Awaited,
     /// The desired relays of ingress ports.
     pub(crate) ingress_relays: watch::Sender<BTreeSet<Relay>>,
+    /// Whether the ingress ports reject new connections, because the host shuts down.
+    pub(crate) is_ingress_closed: AtomicBool,
     /// The desired transport of VXLAN packets.
     pub(crate) transport: watch::Sender<Transport>,
     /// The namespace of the VXLAN socket while traffic is encrypted.

@@ -1,6 +1,7 @@
 //! What the ingress network has besides: a link to the host, and the gate there.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
 use proto::model::{NetworkTable, NodeId};
 use tracing::info;
@@ -57,8 +58,12 @@ pub(crate) fn gate(
     me: NodeId,
 ) -> Result<Option<Gate>, OverlayFault> {
     let node = ground.config.node().map_err(boxed)?;
-    Ok(Gate::to(rules, node, &ground.host.subnets)
-        .map(|gate| Gate { filter: PortFilter::of(table, me), ..gate }))
+    let is_closed = ground.host.is_ingress_closed.load(Ordering::SeqCst);
+    Ok(Gate::to(rules, node, &ground.host.subnets).map(|gate| Gate {
+        filter: PortFilter::of(table, me),
+        is_closed,
+        ..gate
+    }))
 }
 
 /// A gate that the host has.

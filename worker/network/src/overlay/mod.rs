@@ -5,12 +5,14 @@
 //! reads back what the kernel has (`observe`) and starts from there. `perform` carries out one step, `tunnel` makes the
 //! VXLAN device, `transport` moves it into and out of WireGuard, `audit` repairs drift, `mesh` makes what the ingress
 //! network has besides, on the `host_side` too, `proxies` routes edge proxies to tasks, `counting` counts new connections to
-//! services, and `hold` has clients wait that no task serves yet. `probes`, `echo` and `path_check` test the data path.
+//! services, `hold` has clients wait that no task serves yet, and `drain` closes the ingress ports at a shutdown. `probes`, `echo`
+//! and `path_check` test the data path.
 
 mod answers;
 mod applied;
 mod audit;
 mod counting;
+mod drain;
 mod echo;
 mod error;
 mod hold;
