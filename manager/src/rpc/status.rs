@@ -264,6 +264,7 @@ pub fn of_source(error: SourceError) -> Status {
         | SourceError::StaleQuestion(..)
         | SourceError::Unnamed(_)
         | SourceError::Standby
+        | SourceError::ReleaseFailed(..)
         | SourceError::FirstPrune(..) => Code::FailedPrecondition,
     };
     Status::new(code, error.to_string())

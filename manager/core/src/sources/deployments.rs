@@ -5,7 +5,10 @@ use crate::{
     authz::{self, Proof},
     releases::Started,
     requests::stack::{Action, StackObject},
-    state::{Change, State, records::sources::Source},
+    state::{
+        Change, State,
+        records::{releases::Outcome, sources::Source},
+    },
 };
 use proto::{
     model::{
@@ -35,7 +38,7 @@ pub fn deployed(
     };
     let source = match (run, text, state.source(stack)) {
         (Some((own, _)), ..) if own != stack => return Err(SourceError::OutOfScope(stack.clone())),
-        (Some((_, source)), ..) => by_run(stack, source.clone(), started, text)?,
+        (Some((_, source)), ..) => by_run(state, stack, source.clone(), started, text)?,
         (None, Some(text), _) => with_text(state, user, stack, text)?,
         (None, None, Some(source)) if started.release.is_some() => {
             suspended(Source { text: None, ..source.clone() }, now)
@@ -56,11 +59,20 @@ fn store_if_changed(state: &State, stack: &Name, source: Source) -> Option<Chang
 }
 
 fn by_run(
+    state: &State,
     stack: &Name,
     mut source: Source,
     started: &Started,
     text: Option<&StackText>,
 ) -> Result<Source, SourceError> {
+    // A new leader repeats an unfinished run, whose release may have failed meanwhile.
+    let releases = state.stack_named(stack).map_or(&[][..], |it| state.releases(it.id));
+    let own = source.running().and_then(|run| releases.iter().find(|it| Some(it.number) == run.release));
+    if let Some(release) = own
+        && let Some((_, Outcome::Failed(failure))) = &release.progress.end
+    {
+        return Err(SourceError::ReleaseFailed(stack.clone(), release.number, failure.service.clone()));
+    }
     let whole = &started.whole;
     if whole.state.stack(whole.stack).is_none_or(|it| it.spec.services.is_empty()) {
         return Err(SourceError::NoServices(stack.clone()));

@@ -88,6 +88,10 @@ pub enum SourceError {
          --force to remove them"
     )]
     FirstPrune(Name, String),
+    #[error(
+        "release {1} of this commit has failed at service {2}, and is not repeated: push a fix, or run `shoal stack sync {0}`"
+    )]
+    ReleaseFailed(Name, u64, Name),
 }
 
 /// Returns a copy of a stack's source for a user to change; an empty one if there is none. A `user` of `None` is root.

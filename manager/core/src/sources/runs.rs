@@ -93,7 +93,8 @@ fn delayed(source: &Source, mut failure: FetchFailure) -> Source {
 
 /// Starts a run. An unfinished one is repeated under its number, and its old token stops working.
 pub fn start(mut source: Source, commit: &str, subject: &str, token: TokenDigest, now: Timestamp) -> Source {
-    let unfinished = source.running().map(|run| (run.number, run.request, run.release));
+    let unfinished =
+        source.running().map(|run| (run.number, run.request, run.release.filter(|_| run.commit == commit)));
     let Some(repository) = &mut source.repository else { return source };
     let (number, mut request, release) = unfinished.unwrap_or_else(|| {
         let number = repository.runs.last().map_or(0, |run| run.number) + 1;

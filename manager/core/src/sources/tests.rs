@@ -7,7 +7,7 @@ use crate::{
         Transaction,
         records::{
             backups::BackupChange,
-            releases::{Options, Origin},
+            releases::{Failure, Options, Origin, Outcome, Progress},
             sources::{Repository, RunOutput, Trigger},
         },
     },
@@ -183,6 +183,24 @@ fn a_new_leader_repeats_an_unfinished_run_and_revokes_the_old_token() {
     assert_eq!(Vec::from_iter(runs.iter().map(|it| (it.number, it.commit.as_str()))), [(1, "c2")]);
     assert_eq!(request.unwrap().trigger, Trigger::Variables, "the client waits for run 2");
     assert_eq!(authz::find(&cluster.0.state, run_proof(1)), None);
+}
+
+#[test]
+fn a_repeated_run_deploys_a_newer_commit_but_not_one_whose_release_has_failed() {
+    let mut cluster = Cluster::running();
+    cluster.deploy(Some(run_proof(1)), &["shop_web"], None).unwrap();
+    let service: Name = "shop_web".parse().unwrap();
+    let failure =
+        Failure { service: service.clone(), reason: String::new(), task: None, rolled_back_by: None };
+    let progress = Progress { end: Some((cluster.0.now, Outcome::Failed(failure))), ..Default::default() };
+    let stack = cluster.0.state.stack_named(&shop()).unwrap().id;
+    cluster.0.change(Change::SetReleaseProgress { stack, progress: Box::new(progress) });
+
+    cluster.start("c1", 2);
+    let repeated = cluster.deploy(Some(run_proof(2)), &["shop_web"], None);
+    assert_eq!(repeated, Err(SourceError::ReleaseFailed(shop(), 1, service)));
+    cluster.start("c2", 3);
+    cluster.deploy(Some(run_proof(3)), &["shop_db", "shop_web"], None).unwrap();
 }
 
 #[test]
