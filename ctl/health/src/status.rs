@@ -75,7 +75,7 @@ impl Status {
             replication: replication::check(observed, &lost, now_ms),
             images: images::check(&observed.images, &lost),
             routes: routes::check(observed, &lost),
-            sources: sources::check(&observed.sources, now_ms),
+            sources: sources::check(observed, now_ms),
             encryption: encryption::check(observed),
             alerts: channels::check(&observed.channels),
             volumes: backups::volumes(&observed.backups),

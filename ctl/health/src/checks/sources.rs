@@ -1,21 +1,22 @@
 //! The `Sources` check.
 
 use crate::{
+    observed::Observed,
     problem::{Check, Harm, Object, Problem},
     wording::one_line,
 };
 use docker_core::{times, words::short_commit};
-use proto::wire::{StackSource, stack_run::State};
+use proto::wire::{StackSource, release, stack_run::State};
 
 /// A forge may be down for this long, because nothing changes meanwhile.
 const FETCH_GRACE_MS: i64 = 15 * 60_000;
 
 /// Checks that the stacks that follow a repository have its last commit. Returns `None` without such stacks.
-pub(crate) fn check(sources: &[StackSource], now_ms: i64) -> Option<Check> {
-    let followed: Vec<&StackSource> = sources.iter().filter(|source| source.git.is_some()).collect();
+pub(crate) fn check(observed: &Observed, now_ms: i64) -> Option<Check> {
+    let followed: Vec<&StackSource> = observed.sources.iter().filter(|source| source.git.is_some()).collect();
     let problems: Vec<Problem> = followed.iter().filter_map(|source| problem(source, now_ms)).collect();
-    let summary =
-        format!("{} of {} followed stacks up to date", followed.len() - problems.len(), followed.len());
+    let current = followed.iter().filter(|source| is_up_to_date(observed, source)).count();
+    let summary = format!("{current} of {} followed stacks up to date", followed.len());
     (!followed.is_empty()).then(|| Check::new(summary, problems))
 }
 
@@ -24,6 +25,20 @@ pub(crate) fn has_reported(sources: &[StackSource], stack: &str, release: u64) -
     let source = sources.iter().find(|source| source.stack == stack && !source.is_suspended);
     let last = source.and_then(|source| source.git.as_ref()?.runs.last());
     last.is_some_and(|run| run.state() != State::Succeeded || run.release != release)
+}
+
+/// Returns whether the last commit that was seen is deployed, and nothing hides a newer one.
+fn is_up_to_date(observed: &Observed, source: &StackSource) -> bool {
+    let Some(git) = source.git.as_ref().filter(|_| !source.is_suspended) else { return false };
+    // Canaries can be rejected after their run has succeeded.
+    let has_failed = |number| {
+        let mut releases = observed.releases.get(&source.stack).into_iter().flatten();
+        releases.any(|it| it.number == number && it.state() == release::State::Failed)
+    };
+    let is_deployed = git.runs.last().is_some_and(|run| {
+        run.state() == State::Succeeded && !run.awaits_promotion && !has_failed(run.release)
+    });
+    is_deployed && git.fetch_error.is_empty() && git.requested_run == 0
 }
 
 fn problem(source: &StackSource, now_ms: i64) -> Option<Problem> {

@@ -58,3 +58,21 @@ fn a_suspended_source_is_a_problem_without_an_alert() {
     assert!(problems(suspend)[0].ends_with("run 'shoal stack sync shop'"));
     assert_eq!(alerts(suspend), [""; 0]);
 }
+
+#[test]
+fn only_a_deployed_head_is_up_to_date() {
+    let is_current = |edit: fn(&mut GitSource)| {
+        let mut observed = healthy();
+        let failed = Release { number: 7, state: release::State::Failed.into(), ..Default::default() };
+        observed.releases.insert("shop".into(), vec![failed]);
+        follow(&mut observed, |_, git| edit(git));
+        crate::checks::sources::check(&observed, NOW_MS).unwrap().summary.starts_with("1 of 1")
+    };
+    assert!(is_current(|_| {}));
+    assert!(!is_current(|git| git.runs.clear()));
+    assert!(!is_current(|git| git.runs[0].set_state(stack_run::State::Running)));
+    assert!(!is_current(|git| git.runs[0].awaits_promotion = true));
+    assert!(!is_current(|git| git.runs[0].release = 7));
+    assert!(!is_current(|git| git.requested_run = 4));
+    assert!(!is_current(|git| (git.fetch_error, git.failing_since) = ("no such branch".into(), NOW_MS)));
+}
