@@ -24,7 +24,7 @@ pub fn run() -> ExitCode {
         Err(error) => return finish(&session, Err(CliError::Program(error))),
     };
     let mut command = Cli::parse_from(["shoal".to_owned()].into_iter().chain(args)).command;
-    let run = Some(Arc::new(RunInput { commit, variables, tracked }));
+    let run = Some(Arc::new(RunInput { commit, variables, root: jail::CHECKOUT.to_owned(), tracked }));
     match &mut command {
         Command::Stack(StackCommand::Deploy(args)) => args.project.run = run,
         Command::Stack(StackCommand::Diff(args)) => args.project.run = run,

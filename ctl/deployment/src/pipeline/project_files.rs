@@ -37,7 +37,7 @@ pub async fn plan(
     }
     let archives = rewrite(output, client, read, request, args).await?;
     if read.run().is_some() {
-        check_left_in_checkout(request.spec.get_or_insert_default(), &read.checkout.directory)?;
+        check_left_in_checkout(request.spec.get_or_insert_default(), &read.checkout.root)?;
     }
     Ok(archives)
 }
@@ -50,7 +50,7 @@ async fn rewrite(
     args: &Options,
 ) -> Result<Vec<(String, Archive)>, DeployError> {
     let spec = request.spec.get_or_insert_default();
-    let mounts = find(spec, &read.loaded.project, &read.checkout.directory);
+    let mounts = find(spec, &read.loaded.project, &read.checkout);
     if mounts.is_empty() {
         return Ok(Vec::new());
     }
@@ -77,7 +77,7 @@ async fn rewrite(
     };
     survey.cluster = client.inventory().inspect_project(survey.request()).await?.into_inner();
     if let Some(run) = read.run() {
-        survey.tracked = Some(git::tracked_in_run(run, Path::new(&read.checkout.directory)));
+        survey.tracked = Some(git::tracked_in_run(run));
     } else {
         let tracked = git::tracked_files(Path::new(&read.checkout.directory)).await;
         survey.tracked =

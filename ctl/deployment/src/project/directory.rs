@@ -40,6 +40,7 @@ pub fn load(
     let environment = |name: &str| match (name, stack, &args.run) {
         ("COMPOSE_PROJECT_NAME", Some(stack), _) => Some(stack.to_owned()),
         ("PWD", _, Some(_)) => Some(here.clone()),
+        ("SOURCE_COMMIT", _, Some(run)) => Some(run.variables.0.get(name).unwrap_or(&run.commit).clone()),
         (_, _, Some(run)) => run.variables.0.get(name).cloned(),
         (_, _, None) => std::env::var(name).ok(),
     };
@@ -81,7 +82,7 @@ pub fn load(
     let loaded = compose::read(&source, args.profiles, &report);
     let stack =
         stack.map(str::to_owned).or_else(|| Some(loaded.as_ref()?.project.name.as_ref()?.value.clone()));
-    let checkout = checkout(directory, &paths);
+    let checkout = checkout(directory, &paths, run.as_deref());
     let origin = run.map_or(Origin::Directory, Origin::Run);
     match (loaded, stack) {
         (Some(loaded), Some(stack)) => Ok(LoadedProject { loaded, stack, report, checkout, origin }),
@@ -91,14 +92,15 @@ pub fn load(
 }
 
 /// Identifies a project, whose default directory is that of its first Compose file.
-fn checkout(directory: Option<&str>, paths: &[String]) -> Checkout {
-    let directory = directory.or_else(|| Path::new(paths.first()?).parent()?.to_str());
+fn checkout(directory: Option<&str>, paths: &[String], run: Option<&RunInput>) -> Checkout {
+    let directory = directory.or_else(|| Path::new(paths.first()?).parent()?.to_str()).unwrap_or("/");
     let files = paths.iter().filter(|path| *path != STDIN && Path::new(path).is_file());
     let digest = |path: &String| {
         Some((path.clone(), ContentDigest::of(Algorithm::Sha256, &std::fs::read(path).ok()?).to_string()))
     };
     Checkout {
-        directory: directory.unwrap_or("/").to_owned(),
+        directory: directory.to_owned(),
+        root: run.map_or(directory, |run| run.root.as_str()).to_owned(),
         compose_files: files.filter_map(digest).collect(),
     }
 }

@@ -32,8 +32,8 @@ pub async fn tracked_files(directory: &Path) -> io::Result<Option<Vec<PathBuf>>>
 }
 
 /// Like [`tracked_files`], for a run. Its checkout has only tracked files.
-pub fn tracked_in_run(run: &RunInput, directory: &Path) -> Vec<PathBuf> {
-    run.tracked.iter().filter_map(|path| Some(path.strip_prefix(directory).ok()?.to_owned())).collect()
+pub fn tracked_in_run(run: &RunInput) -> Vec<PathBuf> {
+    run.tracked.iter().filter_map(|path| Some(path.strip_prefix(&run.root).ok()?.to_owned())).collect()
 }
 
 fn is_in_repository(directory: &Path) -> bool {

@@ -58,6 +58,8 @@ pub struct RunInput {
     pub commit: String,
     /// The stack's variables.
     pub variables: Variables,
+    /// The directory of the checkout.
+    pub root: String,
     /// The absolute paths of all files of the checkout.
     pub tracked: Vec<PathBuf>,
 }

@@ -20,7 +20,7 @@ pub const COMMAND: &str = "stack-run";
 pub const SOCKET: &str = "/shoal.sock";
 const JAIL: &str = "/jail";
 /// The checkout within the jail. No node has this path, so project files are sent rather than bound.
-const CHECKOUT: &str = "/shoal-checkout";
+pub const CHECKOUT: &str = "/shoal-checkout";
 
 /// A command for the CLI. After an upgrade, an older daemon may send it to a newer binary.
 #[derive(Serialize, Deserialize)]

@@ -21,6 +21,8 @@ use std::{
 pub struct Checkout {
     /// The absolute project directory.
     pub directory: String,
+    /// The directory that files may be sent from: the project directory, or a run's whole checkout.
+    pub root: String,
     /// The digest of each Compose file, by absolute path. Standard input and pipes are absent.
     pub compose_files: BTreeMap<String, String>,
 }
@@ -31,7 +33,7 @@ pub struct Survey {
     pub stack: String,
     /// The client's copy.
     pub checkout: Checkout,
-    /// The files that Git tracks, relative to the project directory; `None` outside Git.
+    /// The files that Git tracks, relative to [`Checkout::root`]; `None` outside Git.
     pub tracked: Option<Vec<PathBuf>>,
     /// The client's time, in Unix milliseconds.
     pub now_ms: u64,
@@ -217,10 +219,9 @@ impl Survey {
     pub(super) fn has_tracked(&self, path: &str) -> bool {
         let is_placeholder =
             |file: &Path| [".gitkeep", ".gitignore", ".keep"].iter().any(|name| file.ends_with(name));
-        self.tracked
-            .iter()
-            .flatten()
-            .any(|file| Path::new(".").join(file).starts_with(path) && !is_placeholder(file))
+        let source = compose::join(&self.checkout.directory, path);
+        let Some(prefix) = below(&source, &self.checkout.root) else { return false };
+        self.tracked.iter().flatten().any(|file| file.starts_with(prefix) && !is_placeholder(file))
     }
 
     fn can_send(&self, mount: &ProjectMount) -> bool {
@@ -302,8 +303,9 @@ impl Survey {
     /// Returns the source of a mount that is deployed as a bind, from this checkout or another one.
     fn deployed_bind(&self, mount: &ProjectMount) -> Option<&String> {
         let source = &self.deployed_mount(mount).filter(|it| it.kind() == Kind::Bind)?.source;
-        let is_other_checkout =
-            below(source, &self.checkout.directory).is_none() && source.ends_with(&mount.path.value[1..]);
+        let names = mount.path.split('/').skip_while(|part| matches!(*part, "." | ".."));
+        let suffix: String = names.flat_map(|part| ["/", part]).collect();
+        let is_other_checkout = below(source, &self.checkout.root).is_none() && source.ends_with(&suffix);
         (*source == mount.mount.source || is_other_checkout).then_some(source)
     }
 }

@@ -22,15 +22,12 @@ use proto::{
     model::{Problems, Template},
     wire::{ErrorObject, Mount, ServiceSpec, StackSpec, mount::Kind},
 };
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-};
+use std::{fs, io, path::Path};
 
 /// A bind mount whose source is in the project directory.
 #[derive(Debug, Clone)]
 pub struct ProjectMount {
-    /// The relative path, `.` or `./PATH`, with its position in the Compose files.
+    /// The relative path, `.`, `./PATH` or in a run also `../PATH`, with its position in the Compose files.
     pub path: At<String>,
     /// The service, as the Compose files define it.
     pub service: ServiceSpec,
@@ -51,9 +48,10 @@ enum Local {
 }
 
 impl Local {
-    fn of(directory: &str, path: &str) -> Self {
-        let is_inside = |real: &Path| fs::canonicalize(directory).is_ok_and(|root| real.starts_with(root));
-        let path = compose::join(directory, path);
+    fn of(checkout: &Checkout, path: &str) -> Self {
+        let is_inside =
+            |real: &Path| fs::canonicalize(&checkout.root).is_ok_and(|root| real.starts_with(root));
+        let path = compose::join(&checkout.directory, path);
         match fs::canonicalize(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && !Path::new(&path).is_symlink() => {
                 Self::Missing
@@ -74,7 +72,8 @@ impl Local {
 
 /// Returns the mounts of project paths. A project in `/` has none, since every host path would be one. Nor has one
 /// that was read from `/dev/stdin`.
-pub fn find(spec: &StackSpec, project: &Project, directory: &str) -> Vec<ProjectMount> {
+pub fn find(spec: &StackSpec, project: &Project, checkout: &Checkout) -> Vec<ProjectMount> {
+    let directory = checkout.directory.as_str();
     let mut found = Vec::new();
     for defined in project.services.values().filter(|_| !matches!(directory, "/" | "/dev")) {
         let name = scoped(&spec.name, &defined.key);
@@ -85,28 +84,43 @@ pub fn find(spec: &StackSpec, project: &Project, directory: &str) -> Vec<Project
             if mount.kind() == Kind::Bind
                 && !Template::is_in(&mount.source)
                 && mount.bind.as_ref().is_none_or(|bind| bind.propagation.is_empty())
-                && let (Some(rest), Some(source)) = (below(&mount.source, directory), &entry.source)
+                && let (Some(path), Some(source)) = (project_path(mount, checkout), &entry.source)
             {
-                let path = source.with(child(".", rest));
-                let local = Local::of(directory, &path);
+                let path = source.with(path);
+                let local = Local::of(checkout, &path);
                 found.push(ProjectMount { path, service: service.clone(), mount: mount.clone(), local });
             }
         }
     }
+    // A copy of a parent of the project directory would not show what services write there.
+    let writes = found.iter().any(|it| !it.mount.read_only);
+    found.retain(|it| !(writes && it.path.ends_with("..") && below(directory, &it.mount.source).is_some()));
     found
 }
 
+/// Returns a mount's source relative to the project directory. Outside of that it must be read-only, because other
+/// deployments than runs bind such a path, and would not find its data.
+fn project_path(mount: &Mount, checkout: &Checkout) -> Option<String> {
+    if let Some(rest) = below(&mount.source, &checkout.directory) {
+        return Some(child(".", rest));
+    }
+    below(&mount.source, &checkout.root).filter(|_| mount.read_only)?;
+    let mut parents = Path::new(&checkout.directory).ancestors().enumerate();
+    parents.find_map(|(up, parent)| {
+        Some(child(&vec![".."; up].join("/"), below(&mount.source, parent.to_str()?)?))
+    })
+}
+
 /// Reports the host paths of a run's spec that are still in its checkout, which no node has.
-pub fn check_left_in_checkout(spec: &StackSpec, directory: &str) -> Result<(), Problems> {
-    let root: PathBuf = Path::new(directory).components().take(2).collect();
+pub fn check_left_in_checkout(spec: &StackSpec, root: &str) -> Result<(), Problems> {
     let mut problems = Problems::default();
     for service in spec.services.iter().filter_map(|it| it.spec.as_ref()) {
         for mount in mounts_of(service) {
             let device = mount.volume.as_ref().and_then(|volume| volume.driver_options.get("device"));
-            if Path::new(device.unwrap_or(&mount.source)).starts_with(&root) {
+            if Path::new(device.unwrap_or(&mount.source)).starts_with(root) {
                 let message = format!(
-                    "the source of {} cannot be sent to the nodes: use a plain bind mount of a path in the first Compose file's \
-                     directory, a named volume, or an absolute path",
+                    "the source of {} cannot be sent to the nodes: use a plain bind mount, with `:ro` outside the first Compose \
+                     file's directory, a named volume, or an absolute path",
                     mount.target
                 );
                 problems.add(&ErrorObject::new("service", &service.name), message);
@@ -126,7 +140,7 @@ fn label<'a>(mount: &'a Mount, name: &str) -> Option<&'a str> {
 
 /// Returns `path` relative to `parent`, which is empty if they are equal.
 fn below<'a>(path: &'a str, parent: &str) -> Option<&'a str> {
-    Path::new(path).strip_prefix(parent).ok()?.to_str()
+    Path::new(path).strip_prefix(parent).ok().filter(|rest| !rest.starts_with(".."))?.to_str()
 }
 
 fn child(parent: &str, rest: &str) -> String {

@@ -23,6 +23,7 @@ use proto::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
+    io::ErrorKind,
     path::Path,
 };
 
@@ -104,6 +105,13 @@ impl Plan {
 impl Planner<'_> {
     fn rewrite(&mut self, mount: &ProjectMount, all: &mut Vec<Mount>) {
         let (survey, path) = (self.survey, mount.path.as_str());
+        // A run must not keep the deployed contents of a path in a submodule that was not fetched.
+        if survey.deployer != Deployer::Client
+            && let Err(error) = Path::new(&mount.mount.source).metadata()
+            && error.kind() == ErrorKind::PermissionDenied
+        {
+            return self.plan.fail(&mount.path, &format!("cannot be read: {error}"));
+        }
         let location = survey.locate(mount);
         let new = self.convert(&mount.path, &location, &mount.mount);
         if let Location::Bind(source) = &location {
@@ -176,7 +184,7 @@ impl Planner<'_> {
             is_file: cluster.paths.get(path).map_or(was_file, |record| record.is_file),
         };
         let is_stored = kept.digest.as_ref().is_none_or(|digest| cluster.stored_digests.contains(digest));
-        let (local, mut layout) = (Local::of(directory, path), layout(survey, path));
+        let (local, mut layout) = (Local::of(&survey.checkout, path), layout(survey, path));
         // The untracked files are the other stack's data.
         if local == Local::Directory && survey.other_owner(path).is_some() {
             layout.only = Some(survey.tracked_below(path).unwrap_or_default());

@@ -47,7 +47,7 @@ impl Planner<'_> {
         }
         if let Some(node) = survey.nodes_with_data(key).first()
             && !self.plan.sent.contains_key(key)
-            && Local::of(&survey.checkout.directory, path).has_contents()
+            && Local::of(&survey.checkout, path).has_contents()
         {
             let node = &node.hostname;
             self.plan.decisions.insert(format!(
@@ -59,7 +59,7 @@ impl Planner<'_> {
     /// Sends the tracked files of a writable path. Returns whether they differ from those that were sent before.
     pub(super) fn send_tracked(&mut self, at: &At<String>, source: &str) -> bool {
         let (survey, is_bind) = (self.survey, source.starts_with('/'));
-        let (deployed, local) = (survey.deployed_sent(source), Local::of(&survey.checkout.directory, at));
+        let (deployed, local) = (survey.deployed_sent(source), Local::of(&survey.checkout, at));
         if matches!(local, Local::Missing | Local::Unportable) {
             self.keep_sent(source);
             return false;
@@ -136,7 +136,7 @@ impl Planner<'_> {
         else {
             return is_stale;
         };
-        let is_file = Local::of(&self.survey.checkout.directory, at) == Local::File;
+        let is_file = Local::of(&self.survey.checkout, at) == Local::File;
         let mut untracked = whole.files.clone();
         untracked
             .retain(|path, entry| !is_file && entry.content != Content::Directory && !tracked.contains(path));
@@ -171,8 +171,8 @@ impl Survey {
 
     /// Returns the tracked files at or below a path with their parents, relative to it, or `None` outside Git.
     pub(super) fn tracked_below(&self, path: &str) -> Option<BTreeSet<PathBuf>> {
-        let root = fs::canonicalize(&self.checkout.directory).ok()?;
-        let real = fs::canonicalize(root.join(path)).ok()?;
+        let root = fs::canonicalize(&self.checkout.root).ok()?;
+        let real = fs::canonicalize(Path::new(&self.checkout.directory).join(path)).ok()?;
         let prefix = real.strip_prefix(&root).ok()?;
         let files = self.tracked.as_ref()?.iter().filter_map(|file| file.strip_prefix(prefix).ok());
         Some(files.flat_map(Path::ancestors).map(Path::to_path_buf).collect())

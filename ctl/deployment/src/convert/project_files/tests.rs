@@ -32,6 +32,8 @@ struct Fixture {
     tracked: Option<&'static [&'static str]>,
     overwrite: bool,
     deployer: Deployer,
+    /// The project directory, relative to `dir`.
+    project: &'static str,
 }
 
 fn checkout() -> TempDir {
@@ -58,6 +60,7 @@ impl Fixture {
             tracked: None,
             overwrite: false,
             deployer: Deployer::Client,
+            project: ".",
         }
     }
 
@@ -92,10 +95,13 @@ impl Fixture {
     }
 
     fn convert(&self, keys: &str) -> (Checkout, compose::model::Project, proto::wire::StackSpec) {
-        let (file, report) = (self.path("compose.yaml"), Report::default());
+        let (file, report) = (compose::join(&self.path(self.project), "compose.yaml"), Report::default());
         fs::write(&file, format!("services: {{web: {{image: app, {keys}}}}}")).unwrap();
-        let checkout =
-            Checkout { directory: self.path("."), compose_files: [(file.clone(), "same".into())].into() };
+        let checkout = Checkout {
+            directory: self.path(self.project),
+            root: self.path("."),
+            compose_files: [(file.clone(), "same".into())].into(),
+        };
         let source = Source {
             paths: &[file],
             directory: None,
@@ -112,7 +118,7 @@ impl Fixture {
     /// Deploys a service with these keys, and returns its mounts.
     fn deploy(&mut self, keys: &str) -> (Vec<Mount>, Plan) {
         let (checkout, project, mut spec) = self.convert(keys);
-        let mounts = find(&spec, &project, &checkout.directory);
+        let mounts = find(&spec, &project, &checkout);
         let (deployed, cluster) = (self.deployed.clone(), self.cluster.clone());
         let tracked = self.tracked.map(|files| files.iter().map(std::path::PathBuf::from).collect());
         let mut survey = Survey {
@@ -433,4 +439,20 @@ fn a_run_never_leaves_tracked_files_on_a_nodes_old_checkout() {
     assert_eq!(followed(READ_ONLY, &["site/page"], Deployer::OverwritingRun), (false, String::new()));
     assert!(followed(WRITABLE, &["site/page"], Deployer::OverwritingRun).1.contains("commits do not reach"));
     assert_eq!(followed(WRITABLE, &["site/.gitkeep"], Deployer::Run), (true, String::new()));
+}
+
+#[test]
+fn a_run_sends_read_only_paths_from_anywhere_in_its_checkout() {
+    let kinds = |volumes: &str| {
+        let mut fixture = Fixture { deployer: Deployer::Run, project: "deploy/swarm", ..Fixture::in_git() };
+        fs::create_dir_all(fixture.path("deploy/swarm")).unwrap();
+        let mounts = fixture.deploy(&format!("volumes: [{volumes}]")).0;
+        let path = |mount: &Mount| {
+            label(mount, proto::model::project_files::PATH_LABEL).unwrap_or("bind").to_owned()
+        };
+        Vec::from_iter(mounts.iter().map(path))
+    };
+    assert_eq!(kinds("'../../site/page:/a:ro', '..:/b:ro'"), ["../../site/page", ".."]);
+    assert_eq!(kinds("'../../site:/a', '../../..:/b:ro'"), ["bind", "bind"]);
+    assert_eq!(kinds("'..:/a:ro', './data:/b'"), ["bind", "./data"]);
 }
