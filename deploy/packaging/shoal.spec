@@ -10,7 +10,7 @@ Summary: Container orchestrator in the style of Docker Swarm
 License: Apache-2.0
 AutoReqProv: no
 Requires: glibc >= %{glibc}, libgcc_s.so.1()(64bit), libseccomp.so.2()(64bit), nftables, iproute, ca-certificates, restic
-Recommends: drbd-utils, e2fsprogs, git-core, openssh-clients
+Recommends: drbd-utils, e2fsprogs, git-core, git-lfs, openssh-clients
 
 %description
 Shoal builds images, runs containers and schedules services across a cluster,

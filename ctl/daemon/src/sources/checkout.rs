@@ -19,6 +19,8 @@ use worker_images::StagingDir;
 const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 const CHECKOUT_TIMEOUT: Duration = Duration::from_secs(600);
 const MEMORY_BYTES: u64 = 1 << 30;
+/// Not 1, which `stack diff --exit-code` returns for a difference.
+const REJECTED_EXIT_CODE: i32 = 2;
 
 /// A commit in a temporary directory.
 pub(super) struct Checkout {
@@ -71,6 +73,13 @@ impl Checkout {
         let (Some(repository), Some(directory)) = (&source.repository, &self.directory) else {
             return Err(BuildRunError::Canceled);
         };
+        for note in &self.head.notes {
+            on_output(BuildOutput::Stderr(format!("shoal: note: {note}\n").into()));
+        }
+        if let Some(reason) = self.head.rejection_of(directory.path(), &repository.url.directory) {
+            on_output(BuildOutput::Stderr(format!("shoal: error: {reason}\n").into()));
+            return Ok(REJECTED_EXIT_CODE);
+        }
         let files = repository.files.iter().map(|file| format!("--compose-file={file}"));
         let profiles = repository.profiles.iter().map(|profile| format!("--profile={profile}"));
         let images = repository.images_from.iter().map(|stack| format!("--images-from={stack}"));

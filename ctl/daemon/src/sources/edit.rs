@@ -123,9 +123,6 @@ impl SourcesService {
         let would_fail = |cause: &str| {
             format!("the deployment would fail: {}", cause.trim_start_matches("shoal: error: "))
         };
-        if let Some(reason) = &checkout.head.rejection {
-            return Err(would_fail(reason));
-        }
         let [mut stdout, mut stderr] = [(); 2].map(|()| OutputBuffer::default());
         let collect = |chunk| match chunk {
             BuildOutput::Stdout(bytes) => stdout.push(&bytes),

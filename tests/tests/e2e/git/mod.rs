@@ -309,11 +309,6 @@ fn reject_broken_commits(server: &Server<'_>) -> Result<()> {
         ("app/compose.yaml", Some("services: {}"), "no service"),
         // The root has a Compose file, on which the run must not fall back.
         ("app/compose.yaml", None, "no compose.yaml"),
-        (
-            "logo.png",
-            Some("version https://git-lfs.github.com/spec/v1\n"),
-            "\"logo.png\" is a Git LFS pointer",
-        ),
         ("app/.env", Some("sops_mac=ENC[]\n"), "encrypted with SOPS"),
     ] {
         match text {

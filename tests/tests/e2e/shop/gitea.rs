@@ -50,7 +50,7 @@ impl<'a> Gitea<'a> {
         let config = format!(
             "I_AM_BEING_UNSAFE_RUNNING_AS_ROOT = true\nWORK_PATH = {dir}\n\
              [server]\nPROTOCOL = https\nHTTP_ADDR = {host}\nROOT_URL = https://{host}:3000/\nLOCAL_ROOT_URL = https://{host}:3000/\n\
-             CERT_FILE = {dir}/cert.pem\nKEY_FILE = {dir}/key.pem\nSTART_SSH_SERVER = true\nBUILTIN_SSH_SERVER_USER = git\n\
+             CERT_FILE = {dir}/cert.pem\nKEY_FILE = {dir}/key.pem\nSTART_SSH_SERVER = true\nLFS_START_SERVER = true\nBUILTIN_SSH_SERVER_USER = git\n\
              SSH_LISTEN_HOST = {host}\nSSH_PORT = 2222\nSSH_SERVER_HOST_KEYS = {dir}/host_key\n\
              [database]\nDB_TYPE = sqlite3\n[security]\nINSTALL_LOCK = true\n[oauth2]\nENABLED = false\n\
              [cron.update_checker]\nENABLED = false\n[webhook]\nALLOWED_HOST_LIST = {DASHBOARD}\nSKIP_TLS_VERIFY = true\n"

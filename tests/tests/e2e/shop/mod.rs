@@ -1,7 +1,7 @@
 //! The life of the Compose application in `deploy/shop`. To extend it, add a stage.
 
 pub(crate) mod fixture;
-mod gitea;
+pub(crate) mod gitea;
 mod pushes;
 mod releases;
 

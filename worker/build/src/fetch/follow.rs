@@ -3,13 +3,14 @@
 use super::{
     HOME, git,
     request::{GitRequest, is_hex},
+    unavailable,
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::model::git::{GitCredentials, GitUrl, Transport};
 use serde::{Deserialize, Serialize};
 use std::{
-    fs::{self, File, Permissions},
-    io::{self, Read},
+    fs::{self, Permissions},
+    io,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
@@ -17,10 +18,8 @@ use std::{
 /// The most bytes that a checkout may take on the leader's disk.
 const MAX_BYTES: u64 = 2 << 30;
 const SUBJECT_CHARS_MAX: usize = 100;
-/// Forges accept a token with any user name.
+/// Most forges accept a token with any user name.
 const DEFAULT_USER: &str = "git";
-/// The start of a pointer file, by the specification of Git LFS.
-const LFS_POINTER: &[u8] = b"version https://git-lfs.github.com/spec/v1\n";
 /// The first connection to a host pins its key, and a changed key is an error.
 const SSH: &str = "ssh -F /dev/null -i ~/key -o IdentitiesOnly=yes -o BatchMode=yes -o ConnectTimeout=20 -o LogLevel=ERROR \
     -o StrictHostKeyChecking=accept-new -o UserKnownHostsFile=~/known_hosts -o UpdateHostKeys=no -o CheckHostIP=no";
@@ -34,8 +33,22 @@ pub struct Head {
     pub subject: String,
     /// After a checkout, the reason why the commit cannot be deployed.
     pub rejection: Option<String>,
+    /// After a checkout, why some of its paths are unreadable.
+    pub notes: Vec<String>,
     /// The pinned host keys, including new ones.
     pub known_hosts: String,
+}
+
+impl Head {
+    /// Returns why a directory of the checkout in `root` cannot be deployed, if so.
+    pub fn rejection_of(&self, root: &Path, directory: &str) -> Option<String> {
+        let is_real =
+            |project: PathBuf| project.is_dir() && project.canonicalize().is_ok_and(|it| it == project);
+        if root.canonicalize().is_ok_and(|root| is_real(root.join(directory))) {
+            return self.rejection.clone();
+        }
+        Some(format!("{directory:?} is not a directory in this commit: restore it, or follow another one"))
+    }
 }
 
 /// Returns the head of a URL. With a destination, it also checks out the whole repository, without `.git`.
@@ -47,7 +60,7 @@ pub(super) fn fetch(
     let request = request(url, credentials);
     configure(url, credentials).map_err(|error| format!("cannot store the credentials: {error}"))?;
     let mut head = match destination {
-        Some(destination) => check_out(&request, &url.directory, destination)?,
+        Some(destination) => check_out(&request, destination)?,
         None => Head { commit: poll(&request)?, ..Head::default() },
     };
     head.known_hosts = fs::read_to_string(Path::new(HOME).join("known_hosts")).unwrap_or_default();
@@ -86,7 +99,10 @@ fn configure(url: &GitUrl, credentials: &GitCredentials) -> io::Result<()> {
     }
     if !credentials.ca_pem.is_empty() {
         fs::write(home.join("ca.pem"), &credentials.ca_pem)?;
-        config += &format!("[http \"https://{}/\"]\nsslCAInfo = {HOME}/ca.pem\n", url.parts().address);
+        // curl would also trust its built-in directory.
+        fs::create_dir(home.join("no-roots"))?;
+        let roots = format!("sslCAInfo = {HOME}/ca.pem\nsslCAPath = {HOME}/no-roots");
+        config += &format!("[http \"https://{}/\"]\n{roots}\n", url.parts().address);
     }
     fs::create_dir_all(home.join(".config/git"))?;
     fs::write(home.join(".config/git/config"), config)
@@ -95,12 +111,15 @@ fn configure(url: &GitUrl, credentials: &GitCredentials) -> io::Result<()> {
 fn poll(request: &GitRequest) -> Result<String, String> {
     git::configure(request).map_err(|error| format!("cannot store the credentials: {error}"))?;
     let GitRequest { remote, reference, .. } = request;
-    let listed = git::run(
-        Path::new(HOME),
-        "git",
-        &["ls-remote", "--", remote, reference, &format!("{reference}^{{}}")],
-    )?;
-    resolve(&listed, reference).ok_or_else(|| format!("the repository has no branch or tag {reference:?}"))
+    let peeled = format!("{reference}^{{}}");
+    let list = |options: &[&str]| {
+        let args = [&["ls-remote"][..], options, &["--", remote.as_str(), reference, &peeled]].concat();
+        git::run(Path::new(HOME), "git", &args).map(|listed| resolve(&listed, reference))
+    };
+    // Patterns are not sent to the server, which may have thousands of other references.
+    let found = if reference == "HEAD" { None } else { list(&["--heads", "--tags"])? };
+    let found = if found.is_some() { found } else { list(&[])? };
+    found.ok_or_else(|| format!("the repository has no branch or tag {reference:?}"))
 }
 
 /// Finds a reference's commit in the output of `git ls-remote`, in the order of gitrevisions(7).
@@ -114,44 +133,30 @@ fn resolve(listed: &str, reference: &str) -> Option<String> {
     commit.filter(|commit| is_hex(commit)).map(str::to_ascii_lowercase)
 }
 
-fn check_out(request: &GitRequest, directory: &str, destination: &Path) -> Result<Head, String> {
-    let (commit, subject) = git::check_out(request, destination, MAX_BYTES)?;
+fn check_out(request: &GitRequest, destination: &Path) -> Result<Head, String> {
+    let mut notes = Vec::new();
+    let complete = |root: &Path| unavailable::complete(root, &request.remote, MAX_BYTES).map(|it| notes = it);
+    let (commit, subject) = git::check_out(request, destination, MAX_BYTES, complete)?;
     let subject = subject.chars().filter(|c| !c.is_control()).take(SUBJECT_CHARS_MAX).collect();
-    let rejection =
-        rejection(destination, directory).map_err(|error| format!("cannot read the checkout: {error}"))?;
-    Ok(Head { commit, subject, rejection, ..Head::default() })
+    let bytes = worker_files::disk_usage(destination)
+        .map_err(|error| format!("cannot read the checkout: {error}"))?;
+    let rejection = (bytes > MAX_BYTES)
+        .then(|| format!("the commit exceeds the limit of {} GiB: deploy it from CI", MAX_BYTES >> 30));
+    Ok(Head { commit, subject, rejection, notes, ..Head::default() })
 }
 
-fn rejection(root: &Path, directory: &str) -> io::Result<Option<String>> {
-    let project = root.join(directory);
-    if !project.is_dir() || project.canonicalize()? != project {
-        return Ok(Some(format!(
-            "{directory:?} is not a directory in this commit: restore it, or follow another one"
-        )));
-    }
-    if worker_files::disk_usage(root)? > MAX_BYTES {
-        return Ok(Some(format!(
-            "the commit exceeds the limit of {} GiB: deploy it from CI",
-            MAX_BYTES >> 30
-        )));
-    }
-    // A build's context can be anywhere in the repository.
-    for path in list_files(root)? {
-        let (full, mut start) = (root.join(&path), [0; LFS_POINTER.len()]);
-        if !full.is_symlink() && File::open(full)?.read_exact(&mut start).is_ok() && start == LFS_POINTER {
-            return Ok(Some(format!(
-                "{path:?} is a Git LFS pointer, and the cluster does not fetch LFS objects: commit the file itself, or deploy from CI"
-            )));
-        }
-    }
-    Ok(None)
-}
-
-/// Returns the files and links below a directory, relative to it.
+/// Returns the files, links and unreadable directories below a directory, relative to it.
 pub(super) fn list_files(root: &Path) -> io::Result<Vec<PathBuf>> {
     let (mut files, mut directories) = (Vec::new(), vec![PathBuf::new()]);
     while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(root.join(&directory))? {
+        let entries = match fs::read_dir(root.join(&directory)) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                files.push(directory);
+                continue;
+            }
+            entries => entries?,
+        };
+        for entry in entries {
             let entry = entry?;
             let list = if entry.file_type()?.is_dir() { &mut directories } else { &mut files };
             list.push(directory.join(entry.file_name()));
@@ -174,15 +179,13 @@ mod tests {
     }
 
     #[test]
-    fn an_lfs_pointer_and_a_linked_or_missing_directory_are_rejected() {
+    fn a_linked_or_missing_directory_is_rejected() {
         let root = tempfile::tempdir().unwrap();
         let root = root.path().canonicalize().unwrap();
         fs::create_dir(root.join("app")).unwrap();
         std::os::unix::fs::symlink("app", root.join("link")).unwrap();
-        let rejected = |directory| rejection(&root, directory).unwrap().unwrap_or_default();
+        let rejected = |directory| Head::default().rejection_of(&root, directory).unwrap_or_default();
         assert_eq!([rejected(""), rejected("app")], ["", ""]);
         assert!(rejected("link").contains("not a directory") && rejected("gone").contains("not a directory"));
-        fs::write(root.join("app/logo.png"), [LFS_POINTER, b"oid sha256:00\n"].concat()).unwrap();
-        assert!(rejected("").starts_with("\"app/logo.png\" is a Git LFS pointer"));
     }
 }

@@ -25,11 +25,13 @@ const BOILERPLATE: [&str; 2] =
 const NORMALIZE: &str =
     r#"d=$(git rev-parse --git-dir) && rm -rf "$d/index" "$d/logs" "$d/FETCH_HEAD" && git read-tree HEAD"#;
 
-/// Fills the empty directory `destination`, and returns the commit and the first line of its message.
+/// Fills the empty directory `destination`, and returns the commit and the first line of its message. `complete` gets the
+/// working tree, to add the submodules.
 pub(super) fn check_out(
     request: &GitRequest,
     destination: &Path,
     max_bytes: u64,
+    complete: impl FnOnce(&Path) -> Result<(), String>,
 ) -> Result<(String, String), String> {
     let unwritable = |error: io::Error| format!("cannot store the checkout: {error}");
     // No file of the repository can have this name.
@@ -43,7 +45,7 @@ pub(super) fn check_out(
         git(&[&["init", "--quiet", "--template="][..], options].concat())?;
         git(&["remote", "add", "--", "origin", &request.remote])
     };
-    init(&[])?;
+    init(&["--object-format=sha1"])?;
     let revision = match fetch(&checkout, &request.reference) {
         // Git fetches only between repositories with the same object format.
         Err(_) if git(&["ls-remote", "origin"]).is_ok_and(|refs| refs.find('\t') == Some(SHA256_DIGITS)) => {
@@ -62,11 +64,7 @@ pub(super) fn check_out(
         return Err(format!("checksum mismatch: expected {expected}, but the commit is {commit}"));
     }
     git(&["checkout", "--quiet", "--detach", &commit])?;
-    if checkout.join(".gitmodules").exists() {
-        let update = ["submodule", "--quiet", "update", "--init", "--recursive"];
-        // A shallow fetch fails on servers that offer only the tips of branches.
-        git(&[&update[..], &["--depth=1"]].concat()).or_else(|_| git(&update))?;
-    }
+    complete(&checkout)?;
     eprintln!("{commit}");
     let subject = git(&["log", "-1", "--format=%s", &commit])?;
     if request.keeps_git_dir && request.subdirectory.is_empty() {
@@ -96,7 +94,9 @@ pub(super) fn configure(request: &GitRequest) -> io::Result<()> {
     }
     if let Some(line) = &request.credentials {
         fs::write(Path::new(HOME).join(".git-credentials"), format!("{line}\n"))?;
-        config.push_str("[credential]\nhelper = store\n");
+        // The plain helper erases them once the server rejects them for one submodule.
+        config
+            .push_str("[credential]\nhelper = \"!f() { test $1 != get || git credential-store get; }; f\"\n");
     }
     fs::write(Path::new(HOME).join(".gitconfig"), config)
 }
@@ -114,8 +114,13 @@ fn fetch<'a>(checkout: &Path, reference: &'a str) -> Result<&'a str, String> {
     }
 }
 
-/// Returns a program's standard output, or its last error lines.
+/// Like [`output`], as trimmed text.
 pub(super) fn run(directory: &Path, program: &str, args: &[&str]) -> Result<String, String> {
+    Ok(String::from_utf8_lossy(&output(directory, program, args)?).trim().to_owned())
+}
+
+/// Returns a program's standard output, or its last error lines.
+pub(super) fn output(directory: &Path, program: &str, args: &[&str]) -> Result<Vec<u8>, String> {
     let mut command = Command::new(program);
     command.args(args).current_dir(directory);
     command.envs([("GIT_TERMINAL_PROMPT", "0"), ("LC_ALL", "C")]);
@@ -126,7 +131,7 @@ pub(super) fn run(directory: &Path, program: &str, args: &[&str]) -> Result<Stri
         _ => format!("cannot run {program}: {error}"),
     })?;
     if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
+        return Ok(output.stdout);
     }
     let stderr = String::from_utf8_lossy(&output.stderr).replace(|c: char| c.is_control() && c != '\n', " ");
     let is_informative = |line: &&str| !line.is_empty() && !BOILERPLATE.contains(line);

@@ -1,6 +1,9 @@
 //! The process that fetches, inside its container.
 
-use super::{DESTINATION, DOWNLOAD, HELPER_COMMAND, MAX_BYTES, REQUEST, follow, git, http, request::Request};
+use super::{
+    DESTINATION, DOWNLOAD, HELPER_COMMAND, MAX_BYTES, REQUEST, follow, git, http, request::Request,
+    submodules,
+};
 use std::{fs, path::Path, process::ExitCode};
 
 /// Executes the request that the daemon mounted. A result or an error goes to standard output, and progress to standard error.
@@ -24,7 +27,12 @@ fn fetch() -> Result<(), String> {
         Request::Download { url, sha256 } => {
             http::download(&url, sha256.as_deref(), &destination.join(DOWNLOAD))
         }
-        Request::Git(request) => git::check_out(&request, destination, MAX_BYTES).map(drop),
+        Request::Git(request) => {
+            let complete = |root: &Path| {
+                submodules::check_out(root, &request.remote)?.into_iter().try_for_each(|(_, fetched)| fetched)
+            };
+            git::check_out(&request, destination, MAX_BYTES, complete).map(drop)
+        }
         Request::Follow { url, credentials, checks_out } => {
             let head = follow::fetch(&url, &credentials, checks_out.then_some(destination))?;
             serde_json::to_string(&head).map(|json| println!("{json}")).map_err(|error| error.to_string())

@@ -10,6 +10,8 @@ mod helper;
 mod http;
 pub mod jail;
 mod request;
+mod submodules;
+mod unavailable;
 
 pub use follow::Head;
 pub use helper::main as helper_main;
