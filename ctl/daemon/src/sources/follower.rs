@@ -11,7 +11,7 @@ use manager_core::{
     authz::{self, Proof},
     sources::{self, OutputBuffer, runs, schedule::Schedule},
     state::{
-        Transaction,
+        State, Transaction,
         records::sources::{Repository, Run, Source, Sources, Trigger},
     },
 };
@@ -60,8 +60,8 @@ impl Follower {
 
     pub async fn run(mut self) {
         while let Some(since) = self.wait_until_due().await {
-            if self.poll(since).await {
-                self.deploy().await;
+            if let Some(since) = self.poll(since).await {
+                self.deploy(since).await;
             }
         }
     }
@@ -99,20 +99,20 @@ impl Follower {
         }
     }
 
-    /// Returns whether a run is due.
-    async fn poll(&mut self, since: Instant) -> bool {
-        let Some((source, repository)) = self.source() else { return false };
+    /// If a run is due, returns the time from which on a checkout has its commit.
+    async fn poll(&mut self, since: Instant) -> Option<Instant> {
+        let (source, repository) = self.source()?;
         if runs::is_pending(&source) {
-            return true;
+            return Some(Instant::now());
         }
         let poll = self.shared.polls.since(&self.node, &repository, since).await;
         self.schedule.started(poll.started_at);
         match poll.head {
-            Ok(head) if self.is_due(&source, &head.commit) => return true,
+            Ok(head) if self.is_due(&source, &head.commit) => return Some(poll.started_at),
             Ok(head) => self.record_idle(&source, &head.known_hosts).await,
             Err(reason) => self.record_failure(&source, reason, Duration::ZERO).await,
         }
-        false
+        None
     }
 
     fn is_due(&self, source: &Source, commit: &str) -> bool {
@@ -120,21 +120,21 @@ impl Follower {
     }
 
     /// Checks out the head, and runs it. A user's change during the checkout makes the start stale, so it is fetched again.
-    async fn deploy(&mut self) {
+    async fn deploy(&mut self, mut since: Instant) {
         let shared = self.shared.clone();
-        let _permit = shared.runs.acquire().await;
         let Some((source, repository)) = self.source() else { return };
-        let started_at = Instant::now();
         if runs::is_pending(&source) {
-            self.schedule.started(started_at);
+            since = Instant::now();
+            self.schedule.started(since);
         }
-        let checkout = match Checkout::of(&self.node, &repository).await {
+        let (checkout, checkout_time) = shared.polls.checkout(&self.node, &repository, since).await;
+        let checkout = match checkout {
             Ok(checkout) => checkout,
-            Err(reason) => return self.record_failure(&source, reason, started_at.elapsed()).await,
+            Err(reason) => return self.record_failure(&source, reason, checkout_time).await,
         };
         let head = &checkout.head;
         if runs::is_pending(&source) && !self.is_due(&source, &head.commit) {
-            self.schedule.failed(Instant::now(), started_at.elapsed());
+            self.schedule.failed(Instant::now(), checkout_time);
             return self.record(&source, runs::images_missing(&source, &head.commit, Clock::wall())).await;
         }
         if !self.is_due(&source, &head.commit) {
@@ -157,9 +157,15 @@ impl Follower {
         let mut states = self.store.watch();
         let canceled =
             async move { drop(states.wait_for(|state| state.source_of_run(token).is_none()).await) };
+        let mut states = self.store.watch();
+        let has_release = async move {
+            let release_of = |state: &State| state.source_of_run(token)?.1.running()?.release;
+            drop(states.wait_for(|state| release_of(state).is_some()).await);
+        };
+        let execute = Box::pin(self.execute(&checkout, &started, token, &output));
         // Canceling the command removes its container. Its token is revoked, so it can change nothing more.
         let exit_code = tokio::select! {
-            outcome = self.execute(&checkout, &started, token, &output) => outcome,
+            outcome = shared.runs.run(execute, has_release) => outcome,
             () = canceled => None,
         };
         if let Some(exit_code) = exit_code {
@@ -183,9 +189,6 @@ impl Follower {
             output.push(format!("shoal: error: {reason}\n").as_bytes());
             Some(1)
         };
-        if let Some(reason) = &checkout.head.rejection {
-            return fail(reason);
-        }
         if authz::find(&self.store.latest(), proof).is_none() {
             return fail(
                 "the user of this stack's runs was removed or has expired: follow again with another --user",

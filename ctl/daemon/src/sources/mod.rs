@@ -5,7 +5,8 @@
 //! | `service` | the RPCs |
 //! | `edit` | changes to a stored file or to variables, and their previews |
 //! | `follower` | the task of one followed stack |
-//! | `polls` | polls, which stacks with the same reference share, and webhooks |
+//! | `polls` | polls and checkouts, which stacks with the same reference share, and webhooks |
+//! | `slots` | the turns that polls, checkouts and runs take |
 //! | `checkout` | the containers that fetch a repository and run the CLI on it |
 //! | `ssh_key` | deploy keys |
 
@@ -14,6 +15,7 @@ mod edit;
 mod follower;
 mod polls;
 pub(crate) mod service;
+mod slots;
 mod ssh_key;
 
 use crate::node::Node;
@@ -25,6 +27,7 @@ use manager_core::{
 };
 use polls::Polls;
 use proto::{aligned_timer::ticks, model::Name};
+use slots::Slots;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
@@ -33,7 +36,7 @@ use std::{
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-/// The most runs at a time, and separately the most previews.
+/// The slots of runs, and separately the most previews at a time.
 const RUNS_MAX: usize = 2;
 /// The interval at which a node checks whether it has become a manager.
 const ROLE_CHECK: Duration = Duration::from_secs(2);
@@ -41,7 +44,7 @@ const ROLE_CHECK: Duration = Duration::from_secs(2);
 /// What the RPCs and the followers share.
 pub(crate) struct Shared {
     polls: Polls,
-    runs: Semaphore,
+    runs: Slots,
     previews: Semaphore,
     /// The output of unfinished runs, which is replicated only at their end.
     outputs: Mutex<BTreeMap<Name, Weak<Mutex<OutputBuffer>>>>,
@@ -49,7 +52,7 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn new() -> Arc<Self> {
-        let (runs, previews) = (Semaphore::new(RUNS_MAX), Semaphore::new(RUNS_MAX));
+        let (runs, previews) = (Slots::new(RUNS_MAX), Semaphore::new(RUNS_MAX));
         Arc::new(Self { polls: Polls::default(), runs, previews, outputs: Mutex::default() })
     }
 }

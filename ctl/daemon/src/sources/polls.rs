@@ -1,21 +1,23 @@
-//! Polls of repositories, and the webhooks that advance them.
+//! Polls and checkouts of repositories, and the webhooks that advance them.
 
-use super::{checkout::Checkout, lock};
+use super::{checkout::Checkout, lock, slots::Slots};
 use crate::node::Node;
 use builder::fetch::Head;
 use manager_core::{sources::schedule::POLL_INTERVAL, state::records::sources::Repository};
 use proto::model::git::GitCredentials;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    future::pending,
+    sync::{Arc, Mutex, Weak},
+    time::Duration,
 };
 use tokio::{
-    sync::{Mutex as AsyncMutex, Semaphore, watch},
+    sync::{Mutex as AsyncMutex, watch},
     time::Instant,
 };
 
-/// The most containers that poll at a time.
-const POLLS_MAX: usize = 8;
+const POLL_SLOTS: usize = 8;
+const CHECKOUT_SLOTS: usize = 2;
 
 /// The remote, the reference and the credentials. A stack never gets the result of another's credentials.
 type Key = (String, String, GitCredentials);
@@ -30,29 +32,58 @@ pub(super) struct Poll {
     pub head: Result<Head, String>,
 }
 
+/// The last fetches of one key. Each lock is held during a fetch.
+#[derive(Default)]
+struct Fetches {
+    poll: AsyncMutex<Option<Poll>>,
+    /// The start of the checkout, which lasts while a run uses it.
+    checkout: AsyncMutex<Option<(Instant, Weak<Checkout>)>>,
+}
+
 pub(super) struct Polls {
-    last: Mutex<BTreeMap<Key, Arc<AsyncMutex<Option<Poll>>>>>,
-    running: Semaphore,
+    last: Mutex<BTreeMap<Key, Arc<Fetches>>>,
+    polls: Slots,
+    checkouts: Slots,
     pushes: watch::Sender<Pushes>,
 }
 
 impl Default for Polls {
     fn default() -> Self {
-        Self { last: Mutex::default(), running: Semaphore::new(POLLS_MAX), pushes: watch::Sender::default() }
+        let (polls, checkouts) = (Slots::new(POLL_SLOTS), Slots::new(CHECKOUT_SLOTS));
+        Self { last: Mutex::default(), polls, checkouts, pushes: watch::Sender::default() }
     }
 }
 
 impl Polls {
     /// Returns a poll that started at `since` or later: another stack's, or else a new one.
     pub async fn since(&self, node: &Node, repository: &Repository, since: Instant) -> Poll {
-        let slot = self.slot(repository);
-        let mut last = slot.lock().await;
+        let fetches = self.fetches(repository);
+        let mut last = fetches.poll.lock().await;
         if let Some(poll) = last.as_ref().filter(|poll| poll.started_at >= since) {
             return poll.clone();
         }
-        let _permit = self.running.acquire().await;
-        let started_at = Instant::now();
-        last.insert(Poll { started_at, head: Checkout::poll(node, repository).await }).clone()
+        let poll =
+            async { Poll { started_at: Instant::now(), head: Checkout::poll(node, repository).await } };
+        last.insert(self.polls.run(Box::pin(poll), pending()).await).clone()
+    }
+
+    /// Returns a checkout that started at `since` or later, and the time that fetching it took for this caller.
+    pub async fn checkout(
+        &self,
+        node: &Node,
+        repository: &Repository,
+        since: Instant,
+    ) -> (Result<Arc<Checkout>, String>, Duration) {
+        let fetches = self.fetches(repository);
+        let mut last = fetches.checkout.lock().await;
+        if let Some(checkout) = last.as_ref().filter(|(at, _)| *at >= since).and_then(|(_, it)| it.upgrade())
+        {
+            return (Ok(checkout), Duration::ZERO);
+        }
+        let fetch = async { (Instant::now(), Checkout::of(node, repository).await.map(Arc::new)) };
+        let (started_at, checkout) = self.checkouts.run(Box::pin(fetch), pending()).await;
+        *last = checkout.as_ref().ok().map(|it| (started_at, Arc::downgrade(it)));
+        (checkout, started_at.elapsed())
     }
 
     /// Advances the poll of every stack that follows a remote, so that one webhook serves a whole repository.
@@ -67,12 +98,12 @@ impl Polls {
         self.pushes.subscribe()
     }
 
-    fn slot(&self, Repository { url, credentials, .. }: &Repository) -> Arc<AsyncMutex<Option<Poll>>> {
+    fn fetches(&self, Repository { url, credentials, .. }: &Repository) -> Arc<Fetches> {
         let mut last = lock(&self.last);
         let is_recent = |poll: &Poll| poll.started_at.elapsed() < POLL_INTERVAL;
-        last.retain(|_, slot| {
-            Arc::strong_count(slot) > 1
-                || slot.try_lock().is_ok_and(|poll| poll.as_ref().is_some_and(is_recent))
+        last.retain(|_, fetches| {
+            Arc::strong_count(fetches) > 1
+                || fetches.poll.try_lock().is_ok_and(|poll| poll.as_ref().is_some_and(is_recent))
         });
         last.entry((url.remote.clone(), url.reference.clone(), credentials.clone())).or_default().clone()
     }

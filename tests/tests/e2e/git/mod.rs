@@ -1,6 +1,7 @@
 //! Stacks that follow a repository on an OpenSSH server. The shop's test has a forge.
 
 mod images_from;
+mod layouts;
 mod paths;
 pub(crate) mod working_copy;
 
