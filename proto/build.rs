@@ -61,6 +61,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ".shoal.v1.CreateUserResponse",
         ".shoal.v1.EdgeCertificate",
         ".shoal.v1.EditStackRequest",
+        ".shoal.v1.EnvFile",
         ".shoal.v1.FollowStackRequest",
         ".shoal.v1.GitSource",
         ".shoal.v1.InitResponse",

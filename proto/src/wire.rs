@@ -61,6 +61,7 @@ debug_without_tokens! {
     NamedBuildContext { name }
     EdgeCertificate { chain_pem }
     EditStackRequest { stack, unset, prune, dry_run }
+    EnvFile { path }
     FollowStackRequest { stack, files, profiles, user }
     GitSource { url, files, profiles, user, fetch_error, runs }
     InitResponse { node_id, advertise_addr }

@@ -12,6 +12,8 @@ HOST = "dashboard.test"
 IMAGE = "shoal.internal/shop/web:2.4.1"
 # A run of the stack `trial` can build only on that stack's images.
 BASE_IMAGE = "shoal.internal/trial/base:1"
+# Nor can its preview run the images of another stack.
+PREVIEW_IMAGE = "shoal.internal/trial-main/app:1"
 OTHER_IMAGES = [f"shoal.internal/{name}" for name in ("shop/api:1.9.0", "shop/db:17", "wiki/app:5.2")]
 SECRET = (STACKS / "password.txt").read_text().strip()
 USERS = {
@@ -84,7 +86,7 @@ def load_images(cluster):
             (root / "bin" / applet).symlink_to("busybox")
         (root / "www/index.html").write_text("hello\n")
         config.write_text('{"Env": ["PATH=/bin"]}')
-        for image in (IMAGE, BASE_IMAGE, *OTHER_IMAGES):
+        for image in (IMAGE, BASE_IMAGE, PREVIEW_IMAGE, *OTHER_IMAGES):
             run(REPO / "deploy/example/pack-oci", archive, image, config, root)
             cluster.shoal_as("admin", "image", "load", "--input", archive)
 

@@ -68,12 +68,16 @@ class Tab:
     def row(self, text):
         return self.main.get_by_role("row").filter(has_text=text)
 
-    def act(self, name, command, within=None):
+    def act(self, name, command, *plan, within=None):
         (within or self.main).get_by_role("button", name=name, exact=True).click()
-        self.confirm(name, command)
+        self.confirm(name, command, *plan)
 
-    def confirm(self, name, command):
+    def confirm(self, name, command, *plan):
+        """Applies the open dialog, whose plan must contain some texts."""
         expect(self.dialog.locator(".command code")).to_have_text(command)
+        for text in plan:
+            expect(self.dialog.locator("#dialog-plan")).to_contain_text(text)
+        self.save(f"dialog-{name}")
         self.dialog.get_by_role("button", name=name, exact=True).click()
         expect(self.dialog).to_be_hidden()
 

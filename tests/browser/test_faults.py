@@ -53,6 +53,26 @@ def test_pages_survive_the_loss_of_the_leader_and_of_the_quorum(cluster, trial, 
     assert_current(survivor)
 
 
+def test_a_plan_is_applied_after_the_leader_has_changed(cluster, trial, local, cleanup):
+    placed = {"placement": {"constraints": ["node.role==worker"]}}
+    trial(deploy=placed, environment=["VERSION=1"])
+    trial(deploy=placed, environment=["VERSION=2"])
+    cleanup.callback(cluster.up)
+    tab = local("operator")
+    tab.allow_errors("net::ERR_|status of 50[23]")
+    tab.open("services/trial_app")
+    tab.button("Roll back").click()
+    expect(tab.dialog.locator(".diff")).to_contain_text("VERSION")
+    leader = cluster.leader()
+    survivor = next(name for name in MANAGERS if name != leader)
+    cluster.kill(leader)
+    wait_until("another manager leads", lambda: cluster.leader(via=survivor) not in (None, leader))
+    cluster.up()
+    tab.await_connection("live")
+    tab.confirm("Roll back", "shoal service rollback trial_app")
+    wait_until("version 1 runs", lambda: "VERSION=1" in cluster.shoal("exec", "trial_app.1", "env"))
+
+
 def test_logs_resume_when_a_node_reconnects(cluster, trial, local, cleanup):
     trial(deploy={"placement": {"constraints": ["node.role==worker"]}})
     cleanup.callback(cluster.up)

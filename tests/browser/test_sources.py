@@ -8,7 +8,7 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from cluster import run, wait_until
-from demo import BASE_IMAGE, SECRET, trial_service
+from demo import BASE_IMAGE, PREVIEW_IMAGE, SECRET, trial_service
 from playwright.sync_api import expect
 from test_accessibility import violations
 
@@ -63,6 +63,7 @@ def test_a_stack_is_deployed_from_git_and_its_variables_are_changed(cluster, tri
     fields = {"Stack name": "trial", "Repository": f"{url}#main", "Variables": f"COLOR=teal\nKEY={SECRET}"}
     for name, text in fields.items():
         tab.main.get_by_role("textbox", name=name).fill(text)
+    expect(tab.preview(None, None, None)).to_contain_text(f"+ commit {first[:8]} Add the app")
     tab.save("follow")
     tab.button("Deploy").click()
     run_1 = tab.page.locator("#run-1")
@@ -82,7 +83,7 @@ def test_a_stack_is_deployed_from_git_and_its_variables_are_changed(cluster, tri
     assert "COLOR=plum" in cluster.shoal("exec", "trial_app.1", "env")
 
     commit("<b>Break</b> the build", {"Dockerfile": dockerfile + "RUN echo '<i>no compiler</i>' && false"})
-    tab.act("Sync", "shoal stack sync trial")
+    tab.act("Sync", "shoal stack sync trial", "<b>Break</b> the build")
     for text in ("Failed", "<b>Break</b>", "<i>no compiler</i>"):
         expect(tab.page.locator("#run-3")).to_contain_text(text)
     tab.save("runs")
@@ -111,9 +112,9 @@ def test_a_stack_without_access_to_its_repository_shows_the_deploy_key(cluster, 
     tab.open("follow?name=trial")
     repository = tab.main.get_by_role("textbox", name="Repository")
     repository.fill(f"https://ci:{SECRET}@{FORGE}/app.git")
-    tab.button("Deploy").click()
-    expect(tab.main.get_by_role("alert")).to_contain_text("contains a password")
+    expect(tab.preview(None, None, None)).to_contain_text("contains a password")
     repository.fill(f"git@{FORGE}:app.git")
+    expect(tab.preview(None, None, None)).to_contain_text("unknown until the repository has the deploy key")
     tab.button("Deploy").click()
     for text in ("Add the deploy key", "ssh-ed25519 ", "https://dashboard.test/hooks/"):
         expect(tab.main).to_contain_text(text)
@@ -146,7 +147,7 @@ def test_a_pasted_stack_reopens_with_its_file_until_a_client_deploys_it(cluster,
     cluster.shoal("stack", "env", "set", "trial", "COLOR=plum")
     assert "COLOR=plum" in environment()
     edited = compose(COLOR="${COLOR}", SIZE="9")
-    expect(tab.preview(None, edited)).to_contain_text("has changed since")
+    expect(tab.preview(None, edited)).to_contain_text(re.compile("has changed since.*SIZE", re.DOTALL))
     tab.open("deploy?name=trial")
     tab.main.get_by_label("Remove COLOR").check()
     expect(tab.preview(None, edited)).to_contain_text("this deployment lacks: COLOR")
@@ -162,3 +163,48 @@ def test_a_pasted_stack_reopens_with_its_file_until_a_client_deploys_it(cluster,
     tab.open("deploy?name=trial")
     expect(tab.main).to_contain_text("a client deployed it")
     expect(file).to_have_value("")
+
+
+def test_neither_another_users_stack_nor_typed_text_nor_a_stored_file_is_lost(cluster, trial, local):
+    compose = json.dumps({"services": {"app": trial_service(environment={"OWNER": "otto"})}})
+    tab = local("shopkeeper")
+    tab.allow_errors("status of 409")
+    tab.open("deploy")
+    expect(tab.preview("trial", compose)).to_contain_text("+ service trial_app")
+    trial(environment={"OWNER": "ada"})
+    tab.button("Deploy").click()
+    expect(tab.page.locator("#plan")).to_contain_text("has changed")
+
+    questions = []
+    tab.page.once("dialog", lambda dialog: (questions.append(dialog.type), dialog.dismiss()))
+    tab.page.get_by_role("navigation").get_by_role("link", name="Services").click(no_wait_after=True)
+    expect(tab.preview(None, None)).to_contain_text("Stack trial already exists")
+    assert questions == ["beforeunload"]
+    tab.button("Deploy").click()
+    expect(tab.row("trial_app")).to_contain_text("1/1")
+
+    tab.open("follow")
+    tab.main.get_by_role("textbox", name="Repository").fill(f"http://{FORGE}:1/mistyped.git")
+    expect(tab.preview("trial", None)).to_contain_text(re.compile("stored Compose file.*Cannot fetch"))
+    tab.save("follow-existing")
+    tab.button("Deploy").click()
+    tab.act("Unfollow", "shoal stack unfollow trial", "mistyped.git")
+    expect(tab.page.locator("pre.file")).to_have_text(compose)
+
+
+def test_previews_are_set_up_listed_and_removed(cluster, local, repository, cleanup):
+    url, commit = repository
+    compose = json.dumps({"services": {"app": trial_service(image=PREVIEW_IMAGE, ports=["8080:80"])}})
+    commit("Add the app", {"compose.yaml": compose})
+    cleanup.callback(wait_until, "no preview is left", lambda: "trial" not in cluster.shoal("stack", "ls"))
+    tab = local("admin")
+    tab.open("follow")
+    tab.main.get_by_role("textbox", name="Repository").fill(url)
+    tab.main.get_by_text("Previews of branches").click()
+    tab.main.get_by_role("textbox", name="Branches").fill("ma*")
+    expect(tab.preview("trial", None)).to_contain_text("trial-BRANCH")
+    tab.button("Deploy").click()
+    expect(tab.row("trial-main")).to_contain_text("Follows Git")
+    tab.save("previews")
+    assert not violations(tab)
+    tab.act("Remove", "shoal stack rm --volumes trial-previews", "trial-main")

@@ -54,7 +54,8 @@ def test_a_stack_is_rolled_back_to_an_earlier_release(cluster, trial, local):
     tab.open("stacks/trial")
     expect(tab.page.locator("#release-2")).to_contain_text("<b>plum</b>")
     expect(tab.page.locator("#release-2 .diff")).to_contain_text('COLOR: "***"')
-    tab.act("Roll back", "shoal stack rollback --to 1 trial", within=tab.page.locator("#release-1"))
+    command, release = "shoal stack rollback --to 1 trial", tab.page.locator("#release-1")
+    tab.act("Roll back", command, "~ service trial_app", "COLOR", within=release)
     for text in ("Restores release 1", "by shopkeeper", "Succeeded"):
         expect(tab.page.locator("#release-3")).to_contain_text(text)
     assert "COLOR=teal" in cluster.shoal("exec", "trial_app.1", "env")

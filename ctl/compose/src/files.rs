@@ -6,6 +6,11 @@ use std::io;
 pub trait Files {
     /// The bytes of a file.
     fn read(&self, path: &str) -> io::Result<Vec<u8>>;
+
+    /// The bytes of an env file with `format: raw`, which has no quoting.
+    fn read_raw(&self, path: &str) -> io::Result<Vec<u8>> {
+        self.read(path)
+    }
 }
 
 /// A path relative to a folder, without `.` and `..` where that can be told from the text alone.

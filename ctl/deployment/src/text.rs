@@ -102,9 +102,9 @@ async fn deploy(client: &Client, stack: &TextDeployment) -> Result<EditStackResp
         stack: project.stack,
         changes: changes.trim_end().to_owned(),
         release: applied.release.as_ref().map_or(0, |release| release.number),
-        run: 0,
         differs: stack_changes::differ(&applied.changes),
         warnings: frontend.messages.take(),
+        ..Default::default()
     })
 }
 

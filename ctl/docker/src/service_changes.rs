@@ -110,6 +110,7 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
                 version,
                 force: true,
                 includes_restarts: true,
+                dry_run: false,
             };
             control.rollback_service(request).await?;
         }

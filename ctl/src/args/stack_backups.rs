@@ -54,6 +54,9 @@ pub struct RestoreArgs {
     /// Return to the data that the last restore replaced
     #[arg(long, conflicts_with_all = ["snapshot", "at", "from"])]
     pub undo: bool,
+    /// Print which data would return and which services would stop, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
     /// Leave the volumes that cannot be restored as they are, instead of failing
     #[arg(long)]
     pub partial: bool,

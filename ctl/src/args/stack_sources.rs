@@ -10,7 +10,10 @@ A webhook makes it poll at once. For an SSH URL, the command prints a deploy key
 add to the repository, and waits for that. Ctrl-C stops waiting, but not following.
 
 Run it again to change the options; those that you omit return to their defaults. The variables stay, and
-so do the credentials and the webhook while the repository is the same.";
+so do the credentials and the webhook while the repository is the same.
+
+With --branches, each matching branch gets a preview, the stack NAME-BRANCH, which is removed with its volumes when
+the branch is deleted. The stack NAME is not changed. 'stack source', 'stack env' and 'stack rm' then take NAME-previews.";
 
 /// Options of `stack follow`.
 #[derive(Debug, Args)]
@@ -25,6 +28,15 @@ pub struct FollowArgs {
     /// Build nothing, and use the image digests of another stack's last release
     #[arg(long, value_name = "STACK")]
     pub images_from: Option<String>,
+    /// Deploy a preview of each branch that matches; '*' stands for any text
+    #[arg(long, value_name = "PATTERN", conflicts_with_all = ["images_from", "user", "dry_run"])]
+    pub branches: Vec<String>,
+    /// Most previews at a time; further branches wait [default: 10]
+    #[arg(long, value_name = "COUNT", requires = "branches", value_parser = clap::value_parser!(u32).range(1..=100))]
+    pub max_previews: Option<u32>,
+    /// Remove a preview with its volumes this long after its last successful run [default: 7d]
+    #[arg(long, value_name = "DURATION", requires = "branches", value_parser = proto::duration::parse_ms)]
+    pub ttl: Option<u64>,
     /// Store the variables of a local file, as 'stack env set' does
     #[arg(long = "env-file", value_name = "FILE")]
     pub env_files: Vec<PathBuf>,
@@ -44,9 +56,12 @@ pub struct FollowArgs {
     /// stack]
     #[arg(long, value_name = "NAME")]
     pub user: Option<String>,
-    /// Let the first run remove services of an existing stack
+    /// Let the first run remove services of an existing stack, and new patterns remove previews
     #[arg(long)]
     pub force: bool,
+    /// Print what the first run would change, and store nothing
+    #[arg(long)]
+    pub dry_run: bool,
     /// Confirm what the deployment asks about, such as missing variables or ports that become private
     #[arg(short, long)]
     pub yes: bool,
@@ -62,11 +77,16 @@ pub struct FollowArgs {
 
 /// Options of `stack sync`.
 #[derive(Debug, Args)]
-#[command(after_help = "Unlike a new commit, it also updates images whose tags have moved.")]
+#[command(
+    after_help = "Unlike a new commit, it also applies unchanged files and a version that failed or was rolled back, and updates\nimages whose tags have moved."
+)]
 pub struct SyncArgs {
     /// Replace the files that Git tracks even if a container has changed them too
     #[arg(long)]
     pub overwrite_project_files: bool,
+    /// Print what the run would change, and start none
+    #[arg(long, conflicts_with = "overwrite_project_files")]
+    pub dry_run: bool,
     /// Confirm what the deployment asks about, such as missing variables or ports that become private
     #[arg(short, long)]
     pub yes: bool,

@@ -1,7 +1,9 @@
 //! The wording that the CLI shares with the dashboard.
 
-use crate::output::{fits, stack_changes};
-use proto::wire::{NodeFit, ServiceSpec};
+use super::node::data::{Departure, describe_all};
+use crate::output::{fits, replication, stack_changes};
+use docker_core::node::hostname;
+use proto::wire::{ListNodeDataResponse, Node, NodeFit, ReplicatedVolume, ServiceSpec};
 use web::wording::Wording;
 
 /// The dashboard's [`Wording`].
@@ -11,6 +13,20 @@ pub struct CliWording;
 impl Wording for CliWording {
     fn fit_reason(&self, fit: &NodeFit) -> String {
         fits::reason(fit)
+    }
+
+    fn drain_warning(
+        &self,
+        node: &Node,
+        mut data: ListNodeDataResponse,
+        replicated: &[ReplicatedVolume],
+    ) -> Option<String> {
+        replication::omit_switched(&mut data, replicated, &node.id);
+        describe_all(hostname(node), &data, Departure::Drain)
+    }
+
+    fn removal_warning(&self, node: &Node, data: &ListNodeDataResponse) -> Option<String> {
+        describe_all(hostname(node), data, Departure::Removal)
     }
 
     fn spec_diff(&self, before: &ServiceSpec, after: &ServiceSpec) -> Vec<String> {

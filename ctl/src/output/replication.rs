@@ -99,6 +99,15 @@ pub fn switches_from(volume: &ReplicatedVolume, node_id: &str) -> bool {
     volume.node_id == node_id && !matches!(volume.state(), State::Pending | State::Reverting)
 }
 
+/// Removes the volumes that a drain switches over from the list of a node's data.
+pub fn omit_switched(
+    listed: &mut proto::wire::ListNodeDataResponse,
+    volumes: &[ReplicatedVolume],
+    node_id: &str,
+) {
+    listed.data.retain(|data| !volumes.iter().any(|it| it.name == data.name && switches_from(it, node_id)));
+}
+
 /// Formats a volume's state.
 pub fn state(volume: &ReplicatedVolume) -> String {
     let word = match volume.state() {

@@ -54,7 +54,9 @@ fn name(stack: &Stack) -> &str {
 fn row(stack: &Stack, source: Option<&StackSource>, now_ms: i64) -> Row {
     let status = match (stack.removing, stack.waiting.len()) {
         (true, _) => "removing".to_owned(),
-        (false, 0) if stack.id.is_empty() && source.is_some() => "not deployed".to_owned(),
+        (false, 0) if stack.id.is_empty() && source.is_some_and(|it| it.template.is_none()) => {
+            "not deployed".to_owned()
+        }
         (false, 0) => String::new(),
         (false, 1) => "1 service waits for others".to_owned(),
         (false, waiting) => format!("{waiting} services wait for others"),

@@ -11,6 +11,7 @@ const TOAST_MS = 6000;
 const byId = (id) => document.getElementById(id);
 const [dialog, toast] = [byId("dialog"), byId("toast")];
 let filterTimer, toastTimer;
+let hasUnsavedInput = false;
 
 function on(type, selector, handle) {
   document.addEventListener(type, (event) => {
@@ -54,14 +55,21 @@ on("input", "#policy", (input) => {
   const word = `'${input.value.trim().replaceAll("'", "'\\''")}'`;
   const { dump, hooks, volume } = input.dataset;
   const parts = input.value.split(",").map((part) => part.trim());
-  const kept = parts[0] === "off" ? "" : (parts.includes("mode=dump") ? dump : "") + hooks;
+  const kept = ["off", "default"].includes(parts[0]) ? "" : (parts.includes("mode=dump") ? dump : "") + hooks;
   dialog.querySelector(".command code").textContent = `shoal volume update --backup ${word}${kept} ${volume}`;
 });
 
 // Only the text that was previewed can be deployed.
-on("input", "#deploy", (form) => {
+on("input", "form.planned", (form) => {
   htmx.trigger(form, "htmx:abort");
   byId("plan").replaceChildren();
+  hasUnsavedInput = true;
+});
+
+addEventListener("beforeunload", (event) => hasUnsavedInput && event.preventDefault());
+
+document.addEventListener("htmx:after:request", ({ detail: { ctx } }) => {
+  if (ctx.response.raw.ok) hasUnsavedInput &&= !ctx.hx?.redirect;
 });
 
 document.addEventListener("keydown", (event) => {

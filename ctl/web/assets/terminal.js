@@ -32,7 +32,7 @@ function open() {
   socket = new WebSocket(`${location.origin.replace("http", "ws")}${location.pathname}?${size()}`);
   socket.binaryType = "arraybuffer";
   socket.onopen = () => {
-    status.textContent = "Connected. Shift+Tab leaves the terminal.";
+    status.textContent = "Connected. Ctrl+Shift+V pastes, and Shift+Tab leaves the terminal.";
     send(size());
   };
   socket.onmessage = ({ data }) => (typeof data === "string" ? (reason = data) : terminal.write(new Uint8Array(data)));

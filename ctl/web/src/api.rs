@@ -8,11 +8,13 @@ use proto::wire::{
     log_search_client::LogSearchClient, monitoring_client::MonitoringClient,
     stack_sources_client::StackSourcesClient, volume_backups_client::VolumeBackupsClient, *,
 };
-use std::error::Error;
+use std::{error::Error, time::Duration};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming, transport::Channel};
 
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
+/// Less than the minute after which the browser abandons a request.
+const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The cluster's API, as one user.
 #[derive(Clone)]
@@ -51,6 +53,7 @@ rpcs! {
     ControlClient {
         control_rollout(ControlRolloutRequest) -> Service;
         explain_service(ExplainServiceRequest) -> ExplainServiceResponse;
+        get_cluster(GetClusterRequest) -> Cluster;
         get_node(GetNodeRequest) -> Node;
         get_service(GetServiceRequest) -> Service;
         get_stack(GetStackRequest) -> Stack;
@@ -62,6 +65,7 @@ rpcs! {
         list_services(ListServicesRequest) -> ListServicesResponse;
         list_stacks(ListStacksRequest) -> ListStacksResponse;
         list_tasks(ListTasksRequest) -> ListTasksResponse;
+        reboot_nodes(RebootNodesRequest) -> RebootNodesResponse;
         remove_network(RemoveNetworkRequest) -> RemoveNetworkResponse;
         remove_node(RemoveNodeRequest) -> RemoveNodeResponse;
         remove_payload(RemovePayloadRequest) -> RemovePayloadResponse;
@@ -84,6 +88,7 @@ rpcs! {
         get_service_counters(GetServiceCountersRequest) -> GetServiceCountersResponse;
         list_allocations(ListAllocationsRequest) -> ListAllocationsResponse;
         list_cluster_volumes(ListClusterVolumesRequest) -> ListClusterVolumesResponse;
+        list_node_data(ListNodeDataRequest) -> ListNodeDataResponse;
     }
     LogSearchClient {
         search_logs(SearchLogsRequest) -> Streaming<LogBatch>;
@@ -96,6 +101,7 @@ rpcs! {
         edit_stack(EditStackRequest) -> EditStackResponse;
         follow_stack(FollowStackRequest) -> StackSource;
         get_stack_source(GetStackSourceRequest) -> StackSource;
+        plan_run(PlanRunRequest) -> EditStackResponse;
         sync_stack(SyncStackRequest) -> StackSource;
         unfollow_stack(StackSourceName) -> StackSource;
     }
@@ -105,6 +111,31 @@ rpcs! {
         start_stack_operation(StartStackOperationRequest) -> StartVolumeOperationResponse;
         start_volume_operation(StartVolumeOperationRequest) -> StartVolumeOperationResponse;
     }
+}
+
+/// Waits for a dry run of a stack. If it takes too long, as with a repository that hangs, the changes are unknown.
+pub async fn dry_run(
+    api: &Api,
+    stack: &str,
+    rpc: BoxFuture<'_, Result<EditStackResponse, Status>>,
+) -> Result<EditStackResponse, Status> {
+    if let Ok(response) = tokio::time::timeout(DRY_RUN_TIMEOUT, rpc).await {
+        return response;
+    }
+    let cause = format!("the repository or a registry has not responded in {} s", DRY_RUN_TIMEOUT.as_secs());
+    // A new stack has no version to hold the deployment to.
+    let source =
+        api.get_stack_source(GetStackSourceRequest { stack: stack.to_owned(), first_run: u64::MAX }).await;
+    let source = source
+        .map_err(|_| Status::deadline_exceeded(format!("{cause}, and nothing has changed: try again")))?;
+    let warnings = vec![format!("the changes are unknown, because {cause}")];
+    Ok(EditStackResponse {
+        stack: source.stack,
+        version: source.version,
+        warnings,
+        is_unknown: true,
+        ..Default::default()
+    })
 }
 
 /// Whether the connection failed. An error that a server sent has no source.

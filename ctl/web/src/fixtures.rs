@@ -2,7 +2,9 @@
 
 use crate::{caller::Caller, page::Page, params::Params, ui::Context, wording::Wording};
 use proptest::test_runner::{Config, RngSeed};
-use proto::wire::{Incident, Level, NodeFit, Service, ServiceSpec};
+use proto::wire::{
+    Incident, Level, ListNodeDataResponse, Node, NodeFit, ReplicatedVolume, Service, ServiceSpec,
+};
 use std::sync::Arc;
 
 pub const SCRIPT: &str = "\"><script>alert(1)</script>";
@@ -12,6 +14,19 @@ struct Verbatim;
 impl Wording for Verbatim {
     fn fit_reason(&self, fit: &NodeFit) -> String {
         fit.reasons.join("; ")
+    }
+
+    fn drain_warning(
+        &self,
+        node: &Node,
+        data: ListNodeDataResponse,
+        _: &[ReplicatedVolume],
+    ) -> Option<String> {
+        self.removal_warning(node, &data)
+    }
+
+    fn removal_warning(&self, _: &Node, data: &ListNodeDataResponse) -> Option<String> {
+        data.data.first().map(|it| it.name.clone())
     }
 
     fn spec_diff(&self, before: &ServiceSpec, after: &ServiceSpec) -> Vec<String> {

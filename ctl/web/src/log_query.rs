@@ -126,9 +126,11 @@ fn time(params: &Params, name: &str, now_ms: i64) -> Result<Option<i64>, Status>
     if text.is_empty() {
         return Ok(None);
     }
-    let age =
-        proto::duration::parse_ms(text).ok().map(|age_ms| now_ms.saturating_sub_unsigned(age_ms).max(0));
-    age.or_else(|| read_time_or_age(text, now_ms)).map(Some).ok_or_else(|| {
+    let age_ms = if text == "now" { Some(0) } else { proto::duration::parse_ms(text).ok() };
+    let age = age_ms.map(|age_ms| now_ms.saturating_sub_unsigned(age_ms).max(0));
+    // A small number is an age without its unit, and no time in 1970.
+    let is_small = text.parse::<f64>().is_ok_and(|seconds| seconds < 1e8);
+    age.or_else(|| read_time_or_age(text, now_ms).filter(|_| !is_small)).map(Some).ok_or_else(|| {
         let expected = "expected an age such as 90m or 2d, or a time in UTC such as 2026-01-31 23:00";
         Status::invalid_argument(format!("invalid {name} {text:?}: {expected}"))
     })
@@ -161,7 +163,8 @@ mod tests {
     fn a_range_consists_of_ages_or_times() {
         let options = parse("since=2d&until=1970-01-03+00:00").unwrap().options();
         assert_eq!((options.since, options.until), (Some(DAY_MS), Some(2 * DAY_MS)));
-        for query in ["since=yesterday", "since=1h&until=2h"] {
+        assert_eq!(parse("until=now").unwrap().options().until, Some(3 * DAY_MS));
+        for query in ["since=yesterday", "since=5", "since=1h&until=2h"] {
             assert!(parse(query).is_err(), "{query}");
         }
     }

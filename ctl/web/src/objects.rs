@@ -24,6 +24,10 @@ pub fn is_job(service: &Service) -> bool {
     service.job.is_some() || service.cron.is_some()
 }
 
+pub fn is_autoscaled(service: &Service) -> bool {
+    service.spec.as_ref().is_some_and(|spec| spec.autoscale.is_some())
+}
+
 /// Whether a spec is that of the edge proxies, which the managers maintain.
 pub fn is_edge(spec: Option<&ServiceSpec>) -> bool {
     spec.and_then(|spec| spec.task.as_ref()).is_some_and(|task| task.edge)

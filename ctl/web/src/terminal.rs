@@ -31,7 +31,7 @@ use tokio_tungstenite::{
     },
 };
 use tokio_util::task::TaskTracker;
-use tonic::{Status, Streaming};
+use tonic::{Code, Status, Streaming};
 
 const SHELL: [&str; 3] = ["sh", "-c", "command -v bash >/dev/null && exec bash; exec sh"];
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -39,6 +39,7 @@ const MESSAGE_BYTES_MAX: usize = 64 << 10;
 const PING_PERIOD: Duration = Duration::from_secs(20);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const SESSION_ENDED: &str = "the session has ended";
+const NODE_LOST: &str = "the connection to the task's node was lost";
 const CLOSED: &str = "the connection was closed";
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
@@ -121,6 +122,9 @@ async fn relay_output(
     loop {
         let message = match timeout(PING_PERIOD, outputs.message()).await {
             Err(_) => Message::Ping(Default::default()),
+            Ok(Err(error)) if api::is_disconnected(&error) || error.code() == Code::Internal => {
+                return Ok(NODE_LOST.into());
+            }
             Ok(output) => match output?.and_then(|output| output.kind) {
                 Some(Output::Stdout(bytes) | Output::Stderr(bytes)) => Message::binary(bytes),
                 Some(Output::Ended(end)) => return Ok(format!("the shell exited with code {}", end.code)),
@@ -128,7 +132,7 @@ async fn relay_output(
                     return Ok(format!("cannot start a shell: {}", refusal.reason));
                 }
                 Some(_) => continue,
-                None => return Ok("the connection to the task's node was lost".into()),
+                None => return Ok(NODE_LOST.into()),
             },
         };
         if screen.send(message).await.is_err() {

@@ -60,17 +60,18 @@ impl VolumeBackupsService {
         }
     }
 
-    /// Plans an operation and records it. The response has its warnings, followed by the given ones.
+    /// Plans an operation and, except in a dry run, records it. The response has its warnings, followed by the given ones.
     async fn start(
         &self,
         author: &Author,
+        dry_run: bool,
         more_warnings: Vec<String>,
         plan: &(dyn Fn(&State) -> Result<Planned, BackupError> + Sync),
     ) -> Result<Response<wire::StartVolumeOperationResponse>, Status> {
         loop {
             let state = self.state().await?;
             let Planned { operation, transaction, mut warnings } = plan(&state).map_err(of_backup)?;
-            if self.commit(author, transaction, action(&state, &operation)).await? {
+            if dry_run || self.commit(author, transaction, action(&state, &operation)).await? {
                 warnings.extend(more_warnings);
                 let operation = Some(self.view(author, &operation));
                 return Ok(Response::new(wire::StartVolumeOperationResponse { operation, warnings }));
@@ -147,7 +148,7 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
             unlisted = self.backups.discover(author.person.as_ref(), &request.volume).await;
         }
         let user = author.person.as_ref();
-        self.start(&author, unlisted, &|state| {
+        self.start(&author, request.dry_run, unlisted, &|state| {
             backups::start(state, user, &request, Clock::wall(), &mut RandomIds)
         })
         .await
@@ -164,7 +165,7 @@ impl volume_backups_server::VolumeBackups for VolumeBackupsService {
         let unlisted = join_all(volumes.iter().map(|it| self.backups.discover(user, it))).await.concat();
         let plan =
             |state: &State| backups::start_for_stack(state, user, &request, Clock::wall(), &mut RandomIds);
-        self.start(&author, unlisted, &plan).await
+        self.start(&author, request.dry_run, unlisted, &plan).await
     }
 
     async fn get_volume_operation(

@@ -1,13 +1,14 @@
-//! Expires user tokens, and stacks with a TTL.
+//! Expires user tokens and stacks with a TTL, and keeps the previews of branches in line with their templates.
 
 use crate::{
-    clock::Clock,
+    clock::{Clock, RandomIds},
     consensus::store::{ProposeError, Store},
     dispatcher::VolumeRefresh,
 };
 use manager_core::{
     backups,
     requests::{person, ttl},
+    sources::previews,
     stacks::volumes_to_remove,
     volumes,
 };
@@ -32,6 +33,11 @@ async fn expire_always(store: &Store, clock: Clock) {
     loop {
         if let Err(error) = expire(store, clock, &mut blocked).await {
             debug!(%error, "expiry not committed");
+        }
+        for transaction in previews::decide(&store.latest(), clock.now(), &mut RandomIds) {
+            if let Err(error) = store.propose(transaction).await {
+                debug!(%error, "change of a preview not committed");
+            }
         }
         nap(TICK).await;
     }

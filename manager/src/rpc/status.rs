@@ -243,9 +243,10 @@ pub fn author_of<T>(request: &Request<T>) -> Result<Arc<Author>, Status> {
 /// Returns the status for a rejected request about a stack's source.
 pub fn of_source(error: SourceError) -> Status {
     let code = match error {
-        SourceError::OutOfScope(_) | SourceError::UserNeedsAdmin | SourceError::ChangeNeedsAdmin(..) => {
-            Code::PermissionDenied
-        }
+        SourceError::OutOfScope(_)
+        | SourceError::PreviewsOutOfScope(_)
+        | SourceError::UserNeedsAdmin
+        | SourceError::ChangeNeedsAdmin(..) => Code::PermissionDenied,
         SourceError::Url(_)
         | SourceError::Variables(_)
         | SourceError::Invalid(_)
@@ -265,6 +266,12 @@ pub fn of_source(error: SourceError) -> Status {
         | SourceError::Unnamed(_)
         | SourceError::Standby
         | SourceError::ReleaseFailed(..)
+        | SourceError::Rejected(_)
+        | SourceError::IsPreview(_)
+        | SourceError::DropsPreviews(_)
+        | SourceError::HasPreviews(_)
+        | SourceError::IsTemplate(..)
+        | SourceError::TemplateTaken(_)
         | SourceError::FirstPrune(..) => Code::FailedPrecondition,
     };
     Status::new(code, error.to_string())

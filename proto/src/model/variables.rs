@@ -16,6 +16,15 @@ const NAME_BYTES_MAX: usize = 255;
 #[serde(transparent)]
 pub struct Variables(pub BTreeMap<String, String>);
 
+/// The variables that a user has stored from one file. In a run, they stand for an env file of that name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EnvFile {
+    /// The path that the user gave.
+    pub path: String,
+    /// Its variables.
+    pub variables: Variables,
+}
+
 /// The names of the variables that a stack's Compose files refer to.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VariableUse {
@@ -68,10 +77,14 @@ pub enum VariablesError {
 }
 
 impl Variables {
+    /// Returns the size of the names and values.
+    pub fn bytes(&self) -> usize {
+        self.0.iter().map(|(name, value)| name.len() + value.len()).sum()
+    }
+
     /// Checks the names, the values and the limits.
     pub fn check(&self) -> Result<(), VariablesError> {
-        let bytes: usize = self.0.iter().map(|(name, value)| name.len() + value.len()).sum();
-        if self.0.len() > VARIABLES_MAX || bytes > STORED_BYTES_MAX {
+        if self.0.len() > VARIABLES_MAX || self.bytes() > STORED_BYTES_MAX {
             return Err(VariablesError::TooLarge);
         }
         for (name, value) in &self.0 {

@@ -56,14 +56,18 @@ impl World {
     /// Starts an operation on a volume.
     pub fn operate_on_volume(&mut self, volume: &str, kind: start_volume_operation_request::Kind) {
         let request =
-            StartVolumeOperationRequest { volume: volume.to_owned(), node: String::new(), kind: Some(kind) };
+            StartVolumeOperationRequest { volume: volume.to_owned(), kind: Some(kind), ..Default::default() };
         self.plan_backups(|state, now, ids| Ok(backups::start(state, None, &request, now, ids)?.transaction));
     }
 
     /// Starts an operation on a stack.
     pub fn operate_on_stack(&mut self, stack: &str, kind: start_stack_operation_request::Kind) {
-        let request =
-            StartStackOperationRequest { stack: stack.to_owned(), kind: Some(kind), is_partial: true };
+        let request = StartStackOperationRequest {
+            stack: stack.to_owned(),
+            kind: Some(kind),
+            is_partial: true,
+            dry_run: false,
+        };
         self.plan_backups(|state, now, ids| {
             Ok(backups::start_for_stack(state, None, &request, now, ids)?.transaction)
         });

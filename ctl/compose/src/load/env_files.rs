@@ -127,7 +127,10 @@ impl Loader<'_> {
         let is_optional = map
             .get("required")
             .is_some_and(|node| node.value == Value::Bool(false) || node.as_text() == Some("false"));
-        let text = self.decoded(path);
+        let text = match map.get("format").and_then(Node::as_text) {
+            Some("raw") => self.files.read_raw(path).and_then(|bytes| crate::text::decode(&bytes)),
+            _ => self.decoded(path),
+        };
         if is_optional {
             // Its variables are lost with it. The directory differs between checkouts.
             let name = path.rsplit('/').next().unwrap_or(path);

@@ -2,7 +2,7 @@
 
 use crate::node::Node;
 use build_core::planner::proxy_env;
-use builder::fetch::{FetchError, Fetcher, Head, jail::JailCommand};
+use builder::fetch::{Branches, FetchError, Fetcher, Head, jail::JailCommand};
 use manager::caller::Caller;
 use manager_core::state::records::sources::{Repository, Source};
 use proto::{error_chain::full_chain, model::Name, wire::BuildOptions};
@@ -42,22 +42,22 @@ impl Checkout {
         Self::fetch(node, repository, true).await
     }
 
+    /// Lists the branches of a repository.
+    pub async fn branches(node: &Node, repository: &Repository) -> Result<Branches, String> {
+        let (fetcher, directory) = (fetcher(node).await?, staging_dir(node).await?);
+        within(POLL_TIMEOUT, fetcher.branches(&repository.url, &repository.credentials, directory.path()))
+            .await
+    }
+
     async fn fetch(node: &Node, repository: &Repository, checks_out: bool) -> Result<Self, String> {
-        let fetcher = fetcher(node).await?;
-        let images = node.distribution.images().await.map_err(|status| status.message().to_owned())?;
-        let directory = images.staging_dir().await.map_err(|error| full_chain(&error))?;
+        let (fetcher, directory) = (fetcher(node).await?, staging_dir(node).await?);
         let path = directory.path().to_owned();
         let mut this =
             Self { head: Head::default(), node: node.clone(), fetcher, directory: Some(directory) };
         let limit = if checks_out { CHECKOUT_TIMEOUT } else { POLL_TIMEOUT };
-        let fetched =
-            timeout(limit, this.fetcher.follow(&repository.url, &repository.credentials, checks_out, &path));
-        this.head = match fetched.await {
-            Ok(Ok(head)) => head,
-            Ok(Err(FetchError::Failed { reason, .. })) => return Err(reason),
-            Ok(Err(error)) => return Err(error.to_string()),
-            Err(_) => return Err(format!("timed out after {} s", limit.as_secs())),
-        };
+        this.head =
+            within(limit, this.fetcher.follow(&repository.url, &repository.credentials, checks_out, &path))
+                .await?;
         Ok(this)
     }
 
@@ -85,6 +85,8 @@ impl Checkout {
         let images = repository.images_from.iter().map(|stack| format!("--images-from={stack}"));
         let args = ["stack".to_owned()].into_iter().chain(args).chain(files).chain(profiles).chain(images);
         let command = JailCommand {
+            is_preview: source.preview.is_some(),
+            env_files: source.env_files.clone(),
             args: args.chain(["--prune".to_owned(), stack.to_string()]).collect(),
             directory: repository.url.directory.clone(),
             commit: self.head.commit.clone(),
@@ -115,6 +117,19 @@ impl Drop for Checkout {
         // Removing a large tree blocks.
         let directory = self.directory.take();
         spawn_blocking(move || drop(directory));
+    }
+}
+
+async fn staging_dir(node: &Node) -> Result<StagingDir, String> {
+    let images = node.distribution.images().await.map_err(|status| status.message().to_owned())?;
+    images.staging_dir().await.map_err(|error| full_chain(&error))
+}
+
+async fn within<T>(limit: Duration, fetch: impl Future<Output = Result<T, FetchError>>) -> Result<T, String> {
+    match timeout(limit, fetch).await {
+        Ok(Err(FetchError::Failed { reason, .. })) => Err(reason),
+        Ok(result) => result.map_err(|error| error.to_string()),
+        Err(_) => Err(format!("timed out after {} s", limit.as_secs())),
     }
 }
 

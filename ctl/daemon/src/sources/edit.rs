@@ -1,19 +1,17 @@
 //! Changes a stack's stored file or variables. It happens on the leader, because no client gets the values.
 
-use super::{checkout::Checkout, service::SourcesService};
+use super::service::SourcesService;
 use deployment::TextDeployment;
 use manager::{caller::Caller, consensus::author::Author, rpc::of_source};
 use manager_core::{
-    sources::{self, Edit, OutputBuffer, SourceError},
+    sources::{self, Edit, SourceError},
     state::{State, records::sources::Source},
 };
 use proto::{
-    error_chain::full_chain,
     model::{Name, variables::Variables},
     wire::{EditStackRequest, EditStackResponse},
 };
 use tonic::Status;
-use worker::BuildOutput;
 
 impl SourcesService {
     pub(super) async fn edit(
@@ -29,14 +27,23 @@ impl SourcesService {
                     "cannot remove variable {name:?}: no variables are stored"
                 )));
             }
-            return self
-                .deploy_text(caller, text_deployment(&request, text, Variables::from_iter(&request.set)))
-                .await;
+            let deployment = text_deployment(&request, text, Variables::from_iter(&request.set));
+            let response = self.deploy_text(caller, deployment).await?;
+            let version =
+                response.stack.parse().map(|stack| sources::version(&state, &stack)).unwrap_or_default();
+            return Ok(EditStackResponse { version, ..response });
         }
         let stack = super::service::stack_name(&state, &request.stack)?;
         let set = Variables::from_iter(&request.set);
         let decide = |state: &State| {
-            let edit = sources::edit(state, author.person.as_ref(), &stack, &set, &request.unset)?;
+            let edit = sources::edit(
+                state,
+                author.person.as_ref(),
+                &stack,
+                &set,
+                &request.unset,
+                &request.env_files,
+            )?;
             if !request.version.is_empty() && request.version != sources::version(state, &stack) {
                 return Err(SourceError::Changed(stack.clone()));
             }
@@ -80,10 +87,7 @@ impl SourcesService {
             let run = view.git.filter(|_| !state.backups().is_standby).map_or(0, |git| git.requested_run);
             EditStackResponse { run, ..Default::default() }
         } else if is_active && source.repository.is_some() {
-            // A failure is only a warning, because the change may be one step toward a working stack.
-            let previewed = self.preview(&stack, &source, caller).await;
-            previewed
-                .unwrap_or_else(|cause| EditStackResponse { warnings: vec![cause], ..Default::default() })
+            self.plan(&state, &stack, &source, caller).await
         } else {
             EditStackResponse::default()
         };
@@ -93,9 +97,9 @@ impl SourcesService {
         let details = response.differs.then(|| response.changes.clone());
         Ok(EditStackResponse {
             stack: stack.to_string(),
+            version: sources::version(&state, &stack),
             differs: response.differs || !changes.is_empty(),
             changes: changes.into_iter().chain(details).collect::<Vec<_>>().join("\n"),
-
             ..response
         })
     }
@@ -106,46 +110,6 @@ impl SourcesService {
         deployment: TextDeployment,
     ) -> Result<EditStackResponse, Status> {
         deployment::deploy_text(self.node.manager_channel(caller), deployment).await
-    }
-
-    /// Runs `shoal stack diff` on the repository's head, with the new variables.
-    async fn preview(
-        &self,
-        stack: &Name,
-        source: &Source,
-        caller: Caller,
-    ) -> Result<EditStackResponse, String> {
-        let _permit = self.shared.previews.acquire().await;
-        let repository = source.repository.as_ref().ok_or("the stack follows no repository")?;
-        let checkout = Checkout::of(&self.node, repository)
-            .await
-            .map_err(|cause| format!("cannot fetch the repository: {cause}"))?;
-        let would_fail = |cause: &str| {
-            format!("the deployment would fail: {}", cause.trim_start_matches("shoal: error: "))
-        };
-        let [mut stdout, mut stderr] = [(); 2].map(|()| OutputBuffer::default());
-        let collect = |chunk| match chunk {
-            BuildOutput::Stdout(bytes) => stdout.push(&bytes),
-            BuildOutput::Stderr(bytes) => stderr.push(&bytes),
-        };
-        let args = ["diff", "--exit-code", "--resolve-image=changed"].map(String::from).into();
-        let code =
-            checkout.run(stack, source, args, caller, collect).await.map_err(|error| full_chain(&error))?;
-        let (changes, messages) = (stdout.output(), &stderr.output().text);
-        if code > 1 {
-            return Err(would_fail(messages.trim()));
-        }
-        let warnings =
-            messages.lines().filter_map(|line| line.strip_prefix("shoal: warning: ")).map(str::to_owned);
-        let omission =
-            (changes.offset > 0).then(|| "the diff is long, and its beginning is omitted".to_owned());
-        let warnings = warnings.chain(omission).collect();
-        Ok(EditStackResponse {
-            changes: changes.text.clone(),
-            differs: code == 1,
-            warnings,
-            ..Default::default()
-        })
     }
 }
 

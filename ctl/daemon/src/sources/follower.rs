@@ -9,7 +9,7 @@ use manager::{
 };
 use manager_core::{
     authz::{self, Proof},
-    sources::{self, OutputBuffer, runs, schedule::Schedule},
+    sources::{self, OutputBuffer, previews, runs, schedule::Schedule},
     state::{
         State, Transaction,
         records::sources::{Repository, Run, Source, Sources, Trigger},
@@ -102,6 +102,10 @@ impl Follower {
     /// If a run is due, returns the time from which on a checkout has its commit.
     async fn poll(&mut self, since: Instant) -> Option<Instant> {
         let (source, repository) = self.source()?;
+        if source.template.is_some() {
+            self.list_branches(&source, &repository).await;
+            return None;
+        }
         if runs::is_pending(&source) {
             return Some(Instant::now());
         }
@@ -115,6 +119,31 @@ impl Follower {
         None
     }
 
+    /// Records the branches of a template, unless a user changes its settings meanwhile.
+    async fn list_branches(&mut self, source: &Source, repository: &Repository) {
+        self.schedule.started(Instant::now());
+        let listed = self.shared.polls.branches(&self.node, repository).await;
+        let generation = |it: &Source| it.template.as_ref().map(|template| template.generation);
+        // The creation of a preview changes the source too.
+        while let Some((current, _)) = self
+            .source()
+            .filter(|(it, its)| generation(it) == generation(source) && its.url == repository.url)
+        {
+            let updated = listed.as_ref().map_err(String::clone).and_then(|branches| {
+                let fetched = runs::fetched(&current, &branches.known_hosts);
+                previews::listed(&self.store.latest(), &self.stack, fetched, &branches.heads, Clock::wall())
+                    .map_err(|error| error.to_string())
+            });
+            let updated = match updated {
+                Ok(updated) => updated,
+                Err(reason) => return self.record_failure(&current, reason, Duration::ZERO).await,
+            };
+            if updated == current || self.commit(updated).await {
+                return self.schedule.succeeded();
+            }
+        }
+    }
+
     fn is_due(&self, source: &Source, commit: &str) -> bool {
         runs::is_due(source, commit) && !runs::awaits_images(&self.store.latest(), source, commit)
     }
@@ -122,7 +151,9 @@ impl Follower {
     /// Checks out the head, and runs it. A user's change during the checkout makes the start stale, so it is fetched again.
     async fn deploy(&mut self, mut since: Instant) {
         let shared = self.shared.clone();
-        let Some((source, repository)) = self.source() else { return };
+        let Some((source, repository)) = self.source().filter(|(it, _)| it.template.is_none()) else {
+            return;
+        };
         if runs::is_pending(&source) {
             since = Instant::now();
             self.schedule.started(since);
@@ -205,8 +236,12 @@ impl Follower {
             }
             output.push(&bytes);
         };
-        match timeout(RUN_TIMEOUT, checkout.run(&self.stack, source, deploy_args(run), caller, collect)).await
-        {
+        let (args, source) = {
+            let state = self.store.latest();
+            let is_confirmed = previews::template_of(&state, source).is_some_and(|(_, it)| it.is_confirmed);
+            (deploy_args(run, is_confirmed), previews::with_inherited(&state, source.clone()))
+        };
+        match timeout(RUN_TIMEOUT, checkout.run(&self.stack, &source, args, caller, collect)).await {
             Ok(Ok(code)) => Some(code),
             Ok(Err(BuildRunError::Stopping | BuildRunError::Canceled)) => None,
             Ok(Err(error)) => fail(&full_chain(&error)),
@@ -265,15 +300,18 @@ impl Follower {
 }
 
 /// With `changed`, an unrelated commit cannot upgrade an image whose tag has moved.
-fn deploy_args(Run { request, subject, .. }: &Run) -> Vec<String> {
-    let resolve =
-        if request.trigger == Trigger::Sync { "--resolve-image=always" } else { "--resolve-image=changed" };
+pub(super) fn resolve_arg(trigger: Trigger) -> &'static str {
+    if trigger == Trigger::Sync { "--resolve-image=always" } else { "--resolve-image=changed" }
+}
+
+fn deploy_args(Run { request, subject, .. }: &Run, is_confirmed: bool) -> Vec<String> {
+    let resolve = resolve_arg(request.trigger);
     let overwrite = request.overwrites_project_files.then_some("--overwrite-project-files");
     let message = format!("--message={subject}");
     let args = ["deploy", "--progress=plain", resolve, &message];
     args.into_iter()
         .chain(overwrite)
-        .chain(request.is_confirmed.then_some("--yes"))
+        .chain((request.is_confirmed || is_confirmed).then_some("--yes"))
         .map(str::to_owned)
         .collect()
 }

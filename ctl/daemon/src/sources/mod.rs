@@ -3,7 +3,8 @@
 //! | Module | Contents |
 //! | --- | --- |
 //! | `service` | the RPCs |
-//! | `edit` | changes to a stored file or to variables, and their previews |
+//! | `edit` | changes to a stored file or to variables |
+//! | `plans` | dry runs of a followed stack |
 //! | `follower` | the task of one followed stack |
 //! | `polls` | polls and checkouts, which stacks with the same reference share, and webhooks |
 //! | `slots` | the turns that polls, checkouts and runs take |
@@ -13,6 +14,7 @@
 mod checkout;
 mod edit;
 mod follower;
+mod plans;
 mod polls;
 pub(crate) mod service;
 mod slots;
@@ -36,7 +38,7 @@ use std::{
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-/// The slots of runs, and separately the most previews at a time.
+/// The slots of runs, and separately the most dry runs at a time.
 const RUNS_MAX: usize = 2;
 /// The interval at which a node checks whether it has become a manager.
 const ROLE_CHECK: Duration = Duration::from_secs(2);
@@ -45,15 +47,15 @@ const ROLE_CHECK: Duration = Duration::from_secs(2);
 pub(crate) struct Shared {
     polls: Polls,
     runs: Slots,
-    previews: Semaphore,
+    dry_runs: Semaphore,
     /// The output of unfinished runs, which is replicated only at their end.
     outputs: Mutex<BTreeMap<Name, Weak<Mutex<OutputBuffer>>>>,
 }
 
 impl Shared {
     pub(crate) fn new() -> Arc<Self> {
-        let (runs, previews) = (Slots::new(RUNS_MAX), Semaphore::new(RUNS_MAX));
-        Arc::new(Self { polls: Polls::default(), runs, previews, outputs: Mutex::default() })
+        let (runs, dry_runs) = (Slots::new(RUNS_MAX), Semaphore::new(RUNS_MAX));
+        Arc::new(Self { polls: Polls::default(), runs, dry_runs, outputs: Mutex::default() })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{checkout::Checkout, lock, slots::Slots};
 use crate::node::Node;
-use builder::fetch::Head;
+use builder::fetch::{Branches, Head};
 use manager_core::{sources::schedule::POLL_INTERVAL, state::records::sources::Repository};
 use proto::model::git::GitCredentials;
 use std::{
@@ -65,6 +65,11 @@ impl Polls {
         let poll =
             async { Poll { started_at: Instant::now(), head: Checkout::poll(node, repository).await } };
         last.insert(self.polls.run(Box::pin(poll), pending()).await).clone()
+    }
+
+    /// Lists the branches of a repository, in a slot of the polls.
+    pub async fn branches(&self, node: &Node, repository: &Repository) -> Result<Branches, String> {
+        self.polls.run(Box::pin(Checkout::branches(node, repository)), pending()).await
     }
 
     /// Returns a checkout that started at `since` or later, and the time that fetching it took for this caller.

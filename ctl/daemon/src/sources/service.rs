@@ -9,12 +9,12 @@ use manager::{
     rpc::{author_of, of_propose, of_source},
 };
 use manager_core::{
-    sources::{self, Generated, SourceError},
+    sources::{self, Generated, SourceError, previews},
     state::{Refusal, State, Transaction, records::sources::Source},
 };
 use proto::{
     model::{Name, UserRole},
-    wire::{self, stack_run, stack_sources_server},
+    wire::{self, plan_run_request, stack_run, stack_sources_server},
 };
 use std::sync::{Arc, Weak};
 use tonic::{Request, Response, Status};
@@ -46,9 +46,10 @@ impl SourcesService {
         loop {
             let state = self.state().await?;
             let source = decide(&state).map_err(of_source)?;
-            let mut changes = vec![sources::store(&state, stack, source.clone())];
-            changes.extend(author.deed(&state, vec![action.clone()]));
-            match manager.store().propose(Transaction::of(changes)).await {
+            let mut transaction = Transaction::of(vec![sources::store(&state, stack, source.clone())]);
+            previews::detach(&state, stack, &source, &mut transaction, Clock::wall());
+            transaction.changes.extend(author.deed(&state, vec![action.clone()]));
+            match manager.store().propose(transaction).await {
                 Ok(_) => {
                     return Ok(sources::view(
                         &manager.store().latest(),
@@ -56,6 +57,7 @@ impl SourcesService {
                         stack,
                         &source,
                         0,
+                        Clock::wall(),
                     ));
                 }
                 Err(ProposeError::Refused(Refusal::Stale { .. })) => {}
@@ -73,6 +75,20 @@ pub(super) fn stack_name(state: &State, text: &str) -> Result<Name, Status> {
     }
 }
 
+fn followed_name(state: &State, request: &wire::FollowStackRequest) -> Result<Name, Status> {
+    match request.previews {
+        Some(_) => previews::template_name(&request.stack).map_err(of_source),
+        None => stack_name(state, &request.stack),
+    }
+}
+
+fn generate(stack: &Name) -> Result<Generated, Status> {
+    let mut seed = [0; 32];
+    getrandom::fill(&mut seed).map_err(|error| Status::internal(error.to_string()))?;
+    let (ssh_key, deploy_key) = ssh_key::from_seed(&seed, &format!("shoal-{stack}"));
+    Ok(Generated { operator: new_id(), webhook: new_secret(), ssh_key, deploy_key })
+}
+
 #[proto::rpc_service]
 impl stack_sources_server::StackSources for SourcesService {
     async fn follow_stack(
@@ -80,11 +96,8 @@ impl stack_sources_server::StackSources for SourcesService {
         request: Request<wire::FollowStackRequest>,
     ) -> Result<Response<wire::StackSource>, Status> {
         let (author, request) = (author_of(&request)?, request.into_inner());
-        let stack = stack_name(&self.state().await?, &request.stack)?;
-        let mut seed = [0; 32];
-        getrandom::fill(&mut seed).map_err(|error| Status::internal(error.to_string()))?;
-        let (ssh_key, deploy_key) = ssh_key::from_seed(&seed, &format!("shoal-{stack}"));
-        let generated = Generated { operator: new_id(), webhook: new_secret(), ssh_key, deploy_key };
+        let stack = followed_name(&self.state().await?, &request)?;
+        let generated = generate(&stack)?;
         let decide = |state: &State| {
             sources::follow(state, author.person.as_ref(), &stack, &request, &generated, Clock::wall())
         };
@@ -120,6 +133,43 @@ impl stack_sources_server::StackSources for SourcesService {
         self.change(&author, &stack, format!("stack {stack}"), decide).await.map(Response::new)
     }
 
+    async fn plan_run(
+        &self,
+        request: Request<wire::PlanRunRequest>,
+    ) -> Result<Response<wire::EditStackResponse>, Status> {
+        let (author, caller, state) = (author_of(&request)?, caller_of(&request)?, self.state().await?);
+        let user = author.person.as_ref();
+        let response = match request.into_inner().request {
+            Some(plan_run_request::Request::Follow(follow)) => {
+                let stack = followed_name(&state, &follow)?;
+                let generated = generate(&stack)?;
+                let source = sources::follow(&state, user, &stack, &follow, &generated, Clock::wall())
+                    .map_err(of_source)?;
+                if source.repository.as_ref().is_some_and(|it| it.deploy_key == generated.deploy_key) {
+                    let warnings = vec!["the changes are unknown until the repository has the deploy key that following creates".to_owned()];
+                    let version = sources::version(&state, &stack);
+                    wire::EditStackResponse {
+                        stack: stack.to_string(),
+                        version,
+                        warnings,
+                        is_unknown: true,
+                        ..Default::default()
+                    }
+                } else {
+                    self.plan(&state, &stack, &source, caller).await
+                }
+            }
+            Some(plan_run_request::Request::Sync(sync)) => {
+                let stack = stack_name(&state, &sync.stack)?;
+                let source =
+                    sources::sync(&state, user, &stack, sync.overwrite_project_files).map_err(of_source)?;
+                self.plan(&state, &stack, &source, caller).await
+            }
+            None => return Err(Status::invalid_argument("the request has nothing to plan")),
+        };
+        Ok(Response::new(response))
+    }
+
     async fn poll_stack(
         &self,
         request: Request<wire::StackSourceName>,
@@ -150,8 +200,14 @@ impl stack_sources_server::StackSources for SourcesService {
         if !sources::is_visible(user, &stack) || (source.is_none() && state.stack_named(&stack).is_none()) {
             return Err(Status::not_found(format!("stack `{}` not found", request.stack)));
         }
-        let mut view =
-            sources::view(&state, user, &stack, source.unwrap_or(&Source::default()), request.first_run);
+        let mut view = sources::view(
+            &state,
+            user,
+            &stack,
+            source.unwrap_or(&Source::default()),
+            request.first_run,
+            Clock::wall(),
+        );
         let last = view.git.as_mut().and_then(|git| git.runs.last_mut());
         if let Some(run) = last.filter(|run| run.state() == stack_run::State::Running)
             && user.is_none_or(|user| user.level >= UserRole::Operator)
@@ -169,7 +225,7 @@ impl stack_sources_server::StackSources for SourcesService {
     ) -> Result<Response<wire::ListStackSourcesResponse>, Status> {
         let (author, state) = (author_of(&request)?, self.state().await?);
         Ok(Response::new(wire::ListStackSourcesResponse {
-            sources: sources::list(&state, author.person.as_ref()),
+            sources: sources::list(&state, author.person.as_ref(), Clock::wall()),
         }))
     }
 }

@@ -13,18 +13,20 @@ pub struct BuildSource {
     key: Key,
     /// Whether a deployed image of the same source may stand in for the result.
     is_reusable: bool,
+    /// Whether all inputs are known.
+    is_complete: bool,
 }
 
 impl BuildSource {
     /// Starts with no inputs. A build that bypasses the cache is meant to give a new image.
     pub fn new(uses_cache: bool) -> Self {
-        Self { key: Key::new(LABEL, ""), is_reusable: uses_cache }
+        Self { key: Key::new(LABEL, ""), is_reusable: uses_cache, is_complete: true }
     }
 
     /// Adds an input. An empty one is unknown.
     #[must_use]
     pub fn and(self, input: &str) -> Self {
-        Self { key: self.key.and(input), is_reusable: self.is_reusable && !input.is_empty() }
+        Self { key: self.key.and(input), is_complete: self.is_complete && !input.is_empty(), ..self }
     }
 
     /// Adds the build of a context.
@@ -33,7 +35,13 @@ impl BuildSource {
         Self {
             key: self.key.and(other.key.clone().finish()),
             is_reusable: self.is_reusable && other.is_reusable,
+            is_complete: self.is_complete && other.is_complete,
         }
+    }
+
+    /// Returns the digest of the inputs, if all are known.
+    pub fn digest(&self) -> Option<String> {
+        self.is_complete.then(|| self.key.clone().finish())
     }
 
     /// Records that the service's image was built from this source.
@@ -44,7 +52,7 @@ impl BuildSource {
 
     /// Returns whether the service's image may stand in for this build.
     pub fn matches(&self, spec: &ServiceSpec) -> bool {
-        self.is_reusable && spec.labels.get(LABEL) == Some(&self.label_value(spec))
+        self.is_reusable && self.is_complete && spec.labels.get(LABEL) == Some(&self.label_value(spec))
     }
 
     fn label_value(&self, spec: &ServiceSpec) -> String {

@@ -196,6 +196,14 @@ impl<'a> Plan<'a> {
         self.origins.keys().map(|key| scoped(&self.read.stack, key)).collect()
     }
 
+    /// Returns the source of each finished build or, if that is unknown, its image.
+    pub fn identities(&self) -> BTreeMap<String, String> {
+        let identity = |key: &str, image: &String| {
+            self.sources.get(key).and_then(BuildSource::digest).unwrap_or_else(|| image.clone())
+        };
+        self.built.iter().map(|(key, image)| ((*key).to_owned(), identity(key, image))).collect()
+    }
+
     /// Prints the builds that a dry run skips.
     pub fn note_skipped(&self, output: &dyn Output) {
         if self.has_builds() {

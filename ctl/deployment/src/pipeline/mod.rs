@@ -8,10 +8,10 @@ mod image_ports;
 mod images;
 mod images_from;
 mod left_over;
-
 mod networks;
 mod outcome;
 mod project_files;
+mod rendering;
 
 pub use networks::mtu_warnings;
 pub use outcome::{Outcome, data_warnings};
@@ -28,7 +28,10 @@ use crate::{
 use builds::Plan;
 use images::Pinned;
 use proto::{client::Client, wire::ApplyStackRequest};
-use std::{collections::BTreeSet, mem};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
 
 /// The choices of a deployment that are not part of its request.
 pub struct Options {
@@ -103,9 +106,13 @@ impl<'a> Deployment<'a> {
         deployment.plan_project_files().await?;
         deployment.add_registry_logins(frontend)?;
         deployment.prepare_networks().await?;
-        match &options.images_from {
+        let builds = match &options.images_from {
             Some(stack) => deployment.take_images(stack).await?,
             None => deployment.build_images(frontend).await?,
+        };
+        if let Some(run) = project.run().filter(|_| !deployment.request.dry_run) {
+            deployment.request.rendering =
+                Some(rendering::of(project, run, &deployment.request.contents, &builds));
         }
         deployment.pin_images().await?;
         deployment.apply_compose_defaults();
@@ -121,6 +128,15 @@ impl<'a> Deployment<'a> {
         let applied =
             client.control().apply_stack(request).await.map_err(|status| project.rejection(status))?;
         let applied = outcome::with_new_specs(applied.into_inner());
+        if applied.is_unchanged {
+            let note =
+                "the stack's files, builds and variables are those of the last run, so nothing is deployed";
+            return Ok(Outcome {
+                applied,
+                changes: String::new(),
+                notices: vec![Notice::Note(note.to_owned())],
+            });
+        }
         let changes = match is_dry_run {
             true => outcome::diff(client, &applied, options.show_values).await?,
             false => stack_changes::done(&applied.changes).into_iter().map(|line| line + "\n").collect(),
@@ -138,9 +154,9 @@ impl<'a> Deployment<'a> {
     }
 
     async fn record_source(&mut self) {
-        // The preview of a followed stack runs as a user, who may not replace its files.
-        let is_preview = self.request.dry_run && self.project.run().is_some();
-        self.request.text = self.project.stored_text().filter(|_| !is_preview);
+        // The dry run of a followed stack runs as a user, who may not replace its files.
+        let is_users = self.request.dry_run && self.project.run().is_some();
+        self.request.text = self.project.stored_text().filter(|_| !is_users);
         if !self.request.dry_run {
             self.request.release.get_or_insert_default().commit = self.project.commit().await;
         }
@@ -171,7 +187,11 @@ impl<'a> Deployment<'a> {
         Ok(())
     }
 
-    async fn build_images<F: Frontend>(&mut self, frontend: &F) -> Result<(), F::Error> {
+    /// Returns what identifies each build.
+    async fn build_images<F: Frontend>(
+        &mut self,
+        frontend: &F,
+    ) -> Result<BTreeMap<String, String>, F::Error> {
         let mut plan = Plan::new(self.output, self.client, self.project, &self.request, self.options).await?;
         if self.request.dry_run {
             plan.note_skipped(self.output);
@@ -181,10 +201,11 @@ impl<'a> Deployment<'a> {
         }
         plan.apply(self.client, self.request.spec.get_or_insert_default()).await?;
         self.built = plan.services();
-        Ok(())
+        Ok(plan.identities())
     }
 
-    async fn take_images(&mut self, stack: &str) -> Result<(), DeployError> {
+    /// Returns the images that are taken, by service.
+    async fn take_images(&mut self, stack: &str) -> Result<BTreeMap<String, String>, DeployError> {
         let spec = self.request.spec.get_or_insert_default();
         let taken =
             images_from::take(self.output, self.client, self.project, stack, spec, self.options).await?;
@@ -192,7 +213,9 @@ impl<'a> Deployment<'a> {
         if let Some(release) = &mut self.request.release {
             release.commit = taken.commit;
         }
-        Ok(())
+        let specs =
+            spec.services.iter().filter_map(|it| it.spec.as_ref()).filter(|it| self.built.contains(&it.name));
+        Ok(specs.map(|it| (it.name.clone(), image_of(it).to_owned())).collect())
     }
 
     /// Makes a spec that the managers reject fail before the builds, which can take minutes.

@@ -3,6 +3,7 @@
 use super::{
     LoadedProject, Origin, RunInput,
     files::{self, Disk, STDIN},
+    preview,
 };
 use crate::{
     convert::project_files::Checkout,
@@ -48,7 +49,7 @@ pub fn load(
     let (report, disk) = match &run {
         Some(run) => {
             let first = args.files.first().map(|file| compose::join(&files::absolute(&here, file), ".."));
-            (Report::unattended(), Disk::with_env_file(first.as_ref().unwrap_or(&here), &run.variables))
+            (Report::unattended(), Disk::of_run(first.as_ref().unwrap_or(&here), run.clone()))
         }
         None => (Report::default(), Disk::default()),
     };
@@ -83,12 +84,13 @@ pub fn load(
     let stack =
         stack.map(str::to_owned).or_else(|| Some(loaded.as_ref()?.project.name.as_ref()?.value.clone()));
     let checkout = checkout(directory, &paths, run.as_deref());
-    let origin = run.map_or(Origin::Directory, Origin::Run);
-    match (loaded, stack) {
-        (Some(loaded), Some(stack)) => Ok(LoadedProject { loaded, stack, report, checkout, origin }),
-        (Some(loaded), None) => Ok(LoadedProject { loaded, stack: String::new(), report, checkout, origin }),
-        (None, _) => Err(ComposeErrors(report.errors()).into()),
+    let mut loaded = loaded.ok_or_else(|| ComposeErrors(report.errors()))?;
+    let stack = stack.unwrap_or_default();
+    if run.as_ref().is_some_and(|run| run.is_preview) {
+        preview::isolate(&mut loaded.project, &stack);
     }
+    let origin = run.map_or(Origin::Directory, Origin::Run);
+    Ok(LoadedProject { loaded, stack, report, checkout, origin, read_files: disk.read.take() })
 }
 
 /// Identifies a project, whose default directory is that of its first Compose file.

@@ -6,6 +6,7 @@ pub(crate) mod git;
 pub(crate) mod pasted;
 #[cfg(test)]
 mod pasted_tests;
+mod preview;
 
 pub use directory::{Selection, load};
 
@@ -18,10 +19,11 @@ use crate::{
 use compose::{Loaded, Report};
 use proto::{
     convert::check_stack_size,
-    model::{variables::STORED_BYTES_MAX, variables::Variables},
+    model::variables::{EnvFile, STORED_BYTES_MAX, Variables},
     wire::{ApplyStackRequest, Content, StackSpec, StackText},
 };
 use std::{
+    collections::BTreeSet,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -39,6 +41,8 @@ pub struct LoadedProject {
     pub checkout: Checkout,
     /// The source of its files.
     pub origin: Origin,
+    /// The paths of the Compose, env and other files that loading it has read.
+    pub read_files: BTreeSet<String>,
 }
 
 /// The source of a project's files.
@@ -58,6 +62,10 @@ pub struct RunInput {
     pub commit: String,
     /// The stack's variables.
     pub variables: Variables,
+    /// The files that they were stored from.
+    pub env_files: Vec<EnvFile>,
+    /// Whether the stack is the preview of a branch.
+    pub is_preview: bool,
     /// The directory of the checkout.
     pub root: String,
     /// The absolute paths of all files of the checkout.

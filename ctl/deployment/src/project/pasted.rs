@@ -1,6 +1,9 @@
 //! Loads a pasted stack. The loader's only files and variables are the pasted ones.
 
-use super::{LoadedProject, Origin};
+use super::{
+    LoadedProject, Origin,
+    files::{PORTAINER_ENV_FILE, raw_lines},
+};
 use crate::{TextDeployment, error::ComposeErrors};
 use compose::{
     At, Files, KeyPath, Report, Source, SourceLocation,
@@ -21,10 +24,19 @@ const NO_FILES: &str = "a pasted stack cannot read files";
 struct PastedFiles<'a>(&'a TextDeployment);
 
 impl Files for PastedFiles<'_> {
+    fn read_raw(&self, path: &str) -> io::Result<Vec<u8>> {
+        match path {
+            VARIABLES_FILE | PORTAINER_ENV_FILE => raw_lines(&self.0.variables).map(String::into_bytes),
+            _ => self.read(path),
+        }
+    }
+
     fn read(&self, path: &str) -> io::Result<Vec<u8>> {
         match path {
             COMPOSE_FILE => Ok(self.0.text.clone().into_bytes()),
-            VARIABLES_FILE => Ok(compose::format_env_file(&self.0.variables.0).into_bytes()),
+            VARIABLES_FILE | PORTAINER_ENV_FILE => {
+                Ok(compose::format_env_file(&self.0.variables.0).into_bytes())
+            }
             _ => {
                 Err(io::Error::other(format!("{NO_FILES}: inline the content, or use `shoal stack deploy`")))
             }
@@ -64,7 +76,14 @@ pub(crate) fn load(pasted: &TextDeployment) -> Result<LoadedProject, ComposeErro
     let variables = pasted.variables.0.clone().into_iter().collect();
     let origin =
         Origin::Pasted(StackText { text: pasted.text.clone(), variables, revision: pasted.revision });
-    Ok(LoadedProject { loaded, stack, report, checkout: Default::default(), origin })
+    Ok(LoadedProject {
+        loaded,
+        stack,
+        report,
+        checkout: Default::default(),
+        origin,
+        read_files: Default::default(),
+    })
 }
 
 fn check(report: &Report) -> Result<(), ComposeErrors> {

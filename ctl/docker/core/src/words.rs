@@ -66,10 +66,20 @@ pub fn source_state(source: &wire::StackSource) -> String {
         _ if source.is_suspended => "following is suspended".to_owned(),
         _ if git.awaits_images => format!("waiting for stack {}", git.images_from),
         _ if !git.fetch_error.is_empty() => "cannot fetch".to_owned(),
+        _ if let Some(template) = source.template.as_ref().filter(|_| git.requested_run == 0) => {
+            format!(
+                "{} of {} previews",
+                template.previews.len(),
+                template.options.as_ref().map_or(0, |it| it.max)
+            )
+        }
         Some(last) if last.state() == wire::stack_run::State::Running => {
             format!("deploying {}", short_commit(&last.commit))
         }
         Some(last) if git.requested_run == 0 => match last.state() {
+            wire::stack_run::State::Succeeded if git.is_rejected => {
+                format!("{} was rolled back", short_commit(&last.commit))
+            }
             wire::stack_run::State::Succeeded if !last.awaits_promotion => {
                 format!("follows Git at {}", short_commit(&last.commit))
             }
@@ -77,6 +87,21 @@ pub fn source_state(source: &wire::StackSource) -> String {
         },
         _ => "fetching".to_owned(),
     }
+}
+
+/// Describes a restore that has not started: which data returns, and which services stop.
+pub fn restore_plan(operation: &wire::VolumeOperation) -> Vec<String> {
+    let data = match operation.snapshot_created_at {
+        Some(at) => format!("the snapshot of {}", crate::times::rfc3339(at)),
+        None => "the data that the last restore replaced".to_owned(),
+    };
+    let mut lines =
+        vec![format!("returns {} to {data}, on {}", operation.volumes.join(", "), operation.hostname)];
+    if !operation.services.is_empty() {
+        lines.push(format!("stops {} during the switch", operation.services.join(", ")));
+    }
+    lines.extend(operation.notes.iter().cloned());
+    lines
 }
 
 /// Abbreviates a Git commit, and keeps a suffix such as `-dirty`.

@@ -38,7 +38,10 @@ fn is_up_to_date(observed: &Observed, source: &StackSource) -> bool {
     let is_deployed = git.runs.last().is_some_and(|run| {
         run.state() == State::Succeeded && !run.awaits_promotion && !has_failed(run.release)
     });
-    is_deployed && git.fetch_error.is_empty() && git.requested_run == 0
+    (is_deployed || source.template.is_some())
+        && !git.is_rejected
+        && git.fetch_error.is_empty()
+        && git.requested_run == 0
 }
 
 fn problem(source: &StackSource, now_ms: i64) -> Option<Problem> {
@@ -74,5 +77,9 @@ fn problem(source: &StackSource, now_ms: i64) -> Option<Problem> {
         short_commit(&run.commit),
         lines.join(" | ")
     );
-    Some(object.problem(Harm::Degraded, reason, &inspect))
+    // Work in progress often fails, and must not wake anyone.
+    Some(match source.preview {
+        Some(_) => object.problem(Harm::Risk, reason, &inspect).alerts_if(false),
+        None => object.problem(Harm::Degraded, reason, &inspect),
+    })
 }

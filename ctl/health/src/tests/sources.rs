@@ -73,6 +73,18 @@ fn only_a_deployed_head_is_up_to_date() {
     assert!(!is_current(|git| git.runs[0].set_state(stack_run::State::Running)));
     assert!(!is_current(|git| git.runs[0].awaits_promotion = true));
     assert!(!is_current(|git| git.runs[0].release = 7));
+    assert!(!is_current(|git| git.is_rejected = true));
     assert!(!is_current(|git| git.requested_run = 4));
     assert!(!is_current(|git| (git.fetch_error, git.failing_since) = ("no such branch".into(), NOW_MS)));
+}
+
+#[test]
+fn the_failed_run_of_a_preview_is_a_problem_without_an_alert() {
+    let fail = |observed: &mut Observed| {
+        follow(observed, |source, git| {
+            source.preview = Some(Default::default());
+            git.runs[0].set_state(stack_run::State::Failed);
+        });
+    };
+    assert_eq!((problems(fail).len(), alerts(fail).len()), (1, 0));
 }

@@ -227,6 +227,9 @@ pub struct RollbackServiceArgs {
     /// Roll back even if the service returns to another volume, and so to older data
     #[arg(long)]
     pub force: bool,
+    /// Print what would change, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
     /// Service name or ID
     pub service: String,
 }

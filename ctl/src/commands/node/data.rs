@@ -24,21 +24,24 @@ pub async fn warning(client: &Client, node: &str, departure: Departure) -> Resul
         }
     };
     match listed {
-        Ok(ListNodeDataResponse { data, snapshots }) => {
-            // A drain copies the snapshots first.
-            let abandoned =
-                describe_snapshots(node, &snapshots).filter(|_| matches!(departure, Departure::Removal));
-            Ok(describe(node, &data, departure)
-                .into_iter()
-                .chain(abandoned)
-                .reduce(|one, other| format!("{one}\n{other}")))
-        }
+        Ok(listed) => Ok(describe_all(node, &listed, departure)),
         Err(status) if matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded) => {
             Err(CliError::cluster(status))
         }
         // The change itself reports an unknown node or a missing permission.
         Err(_) => Ok(None),
     }
+}
+
+/// Describes the volumes and the snapshots that stay on a node, if there are any.
+pub fn describe_all(node: &str, listed: &ListNodeDataResponse, departure: Departure) -> Option<String> {
+    // A drain copies the snapshots first.
+    let abandoned =
+        describe_snapshots(node, &listed.snapshots).filter(|_| matches!(departure, Departure::Removal));
+    describe(node, &listed.data, departure)
+        .into_iter()
+        .chain(abandoned)
+        .reduce(|one, other| format!("{one}\n{other}"))
 }
 
 /// Names the snapshots that only one node holds.

@@ -1,7 +1,7 @@
 //! `shoal node`.
 
 mod add;
-mod data;
+pub(super) mod data;
 mod drain;
 mod inspect;
 mod ls;

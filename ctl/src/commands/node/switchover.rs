@@ -5,7 +5,7 @@ use crate::{
     client::Client,
     commands::{replication, retry},
     error::CliError,
-    output::replication::{Goal, switches_from},
+    output::replication::{Goal, omit_switched},
 };
 use proto::wire::{GetNodeRequest, ListNodeDataRequest, ListNodeDataResponse, ReplicatedVolume};
 use tonic::Status;
@@ -17,7 +17,7 @@ pub async fn remaining_data(
 ) -> Result<ListNodeDataResponse, Status> {
     let mut listed = client.inventory().list_node_data(request.clone()).await?.into_inner();
     if let Some((id, volumes)) = replicated(client, &request.node).await? {
-        listed.data.retain(|data| !volumes.iter().any(|it| it.name == data.name && switches_from(it, &id)));
+        omit_switched(&mut listed, &volumes, &id);
     }
     Ok(listed)
 }

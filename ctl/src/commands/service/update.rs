@@ -29,6 +29,7 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
                 to: None,
                 with_replicas: false,
                 force: false,
+                dry_run: false,
                 service: args.service,
             },
         )

@@ -4,10 +4,11 @@ use super::{Session, release};
 use crate::{
     args::stack_backups::{RestoreArgs, SnapshotArgs, SnapshotsArgs},
     client::Client,
-    commands::{project_delivery, volume_backups::operation::Operations},
+    commands::{cluster_support, project_delivery, volume_backups::operation::Operations},
     error::CliError,
-    output::{listing, releases, stack_snapshots},
+    output::{listing, quote, releases, stack_snapshots},
 };
+use docker_core::words;
 use futures::{FutureExt, StreamExt};
 use proto::wire::{
     GetStackRequest, ListVolumeBackupsRequest, Release, StartStackOperationRequest,
@@ -103,11 +104,26 @@ pub async fn list(session: &Session, args: SnapshotsArgs) -> Result<(), CliError
 
 /// Restores the volumes of a stack, waits for their services, and prints their names.
 pub async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
-    let RestoreArgs { snapshot, at, from, undo, partial, stack } = args;
+    let RestoreArgs { snapshot, at, from, undo, dry_run, partial, stack } = args;
     let is_clone = from.is_some();
     let restore =
         Restore { snapshot: snapshot.unwrap_or_default(), at, from_stack: from.unwrap_or_default(), undo };
     let mut operations = connect(session).await?;
+    if dry_run {
+        cluster_support::require_current(&operations.client, "--dry-run").await?;
+        let request = StartStackOperationRequest {
+            stack,
+            kind: Some(Kind::Restore(restore)),
+            is_partial: partial,
+            dry_run,
+        };
+        let planned = operations.client.volume_backups().start_stack_operation(request).await;
+        let StartVolumeOperationResponse { operation, warnings } =
+            planned.map_err(CliError::cluster)?.into_inner();
+        warnings.iter().for_each(|warning| session.printer.warning(warning));
+        let lines = words::restore_plan(&operation.unwrap_or_default());
+        return Ok(lines.iter().try_for_each(|line| session.printer.line(&quote::one_line(line)))?);
+    }
     let started = start(&operations.client, &stack, Kind::Restore(restore), partial)
         .await
         .map_err(CliError::cluster)?;
@@ -155,6 +171,7 @@ async fn start(
     kind: Kind,
     is_partial: bool,
 ) -> Result<StartVolumeOperationResponse, Status> {
-    let request = StartStackOperationRequest { stack: stack.to_owned(), kind: Some(kind), is_partial };
+    let request =
+        StartStackOperationRequest { stack: stack.to_owned(), kind: Some(kind), is_partial, dry_run: false };
     Ok(client.volume_backups().start_stack_operation(request).await?.into_inner())
 }

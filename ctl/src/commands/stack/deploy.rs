@@ -80,7 +80,7 @@ pub async fn run(session: &Session, mut args: DeployArgs) -> Result<(), CliError
     Ok(printed?)
 }
 
-/// Builds and applies the stack, and prints the changes. Returns `None` after a dry run. Sets `takeover` before it stops a
+/// Builds and applies the stack, and prints the changes. Returns `None` if there is nothing to wait for. Sets `takeover` before it stops a
 /// container. The names are those of the volumes with `x-replication: true`.
 async fn apply(
     session: &Session,
@@ -131,7 +131,7 @@ async fn apply(
         session.printer.data(changes)?;
     }
     notices.into_iter().for_each(|notice| session.notify(notice));
-    Ok(Some((client, applied, replicated)))
+    Ok((!applied.is_unchanged).then_some((client, applied, replicated)))
 }
 
 /// Waits for an accepted deployment and its rollback, and keeps the release in `applied` current.

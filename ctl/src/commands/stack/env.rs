@@ -18,15 +18,17 @@ use crate::{
 use deployment::error::ComposeErrors;
 use proto::{
     model::Problems,
-    wire::{EditStackRequest, GetStackRequest, ListServicesRequest},
+    wire::{EditStackRequest, EditStackResponse, EnvFile, GetStackRequest, ListServicesRequest},
 };
 use std::{collections::HashMap, env, path::PathBuf};
 
 /// Runs a subcommand.
 pub async fn run(session: &Session, command: EnvCommand) -> Result<(), CliError> {
     match command {
-        EnvCommand::Set(args) => change(session, &args.change, variables(&args)?, Vec::new()).await,
-        EnvCommand::Rm(args) => change(session, &args.change, HashMap::new(), args.names).await,
+        EnvCommand::Set(args) => change(session, &args.change, assignments(&args)?).await,
+        EnvCommand::Rm(args) => {
+            change(session, &args.change, EditStackRequest { unset: args.names, ..Default::default() }).await
+        }
         EnvCommand::Ls(args) => {
             let source = source::get(&session.client().await?, args.stack).await?;
             Ok(source.variables.iter().try_for_each(|name| session.printer.line(name))?)
@@ -34,22 +36,26 @@ pub async fn run(session: &Session, command: EnvCommand) -> Result<(), CliError>
     }
 }
 
-/// Reads env files, of which a later one takes precedence.
-pub(super) fn read_files(paths: &[PathBuf]) -> Result<HashMap<String, String>, CliError> {
-    let mut variables = HashMap::new();
+/// Reads env files. Returns all their variables, of which a later file's take precedence, and the files that have a name.
+pub(super) fn read_files(paths: &[PathBuf]) -> Result<(HashMap<String, String>, Vec<EnvFile>), CliError> {
+    let (mut variables, mut files) = (HashMap::new(), Vec::new());
     for path in paths {
         let name = path.to_string_lossy();
         let text = if name == "-" { terminal::read_text() } else { compose::text::read(path) };
         let text =
             text.map_err(|error| Problems::one("--env-file", format!("cannot read {name:?}: {error}")))?;
         let parsed = compose::parse_stored_variables(&name, &text, &|name| env::var(name).ok());
-        variables.extend(parsed.map_err(ComposeErrors)?);
+        let parsed = HashMap::from_iter(parsed.map_err(ComposeErrors)?);
+        if name != "-" && path.is_file() {
+            files.push(EnvFile { path: name.into_owned(), variables: parsed.clone() });
+        }
+        variables.extend(parsed);
     }
-    Ok(variables)
+    Ok((variables, files))
 }
 
-fn variables(args: &EnvSetArgs) -> Result<HashMap<String, String>, CliError> {
-    let (mut variables, mut problems) = (read_files(&args.env_files)?, Problems::default());
+fn assignments(args: &EnvSetArgs) -> Result<EditStackRequest, CliError> {
+    let ((mut variables, mut env_files), mut problems) = (read_files(&args.env_files)?, Problems::default());
     for text in &args.variables {
         match text.split_once('=') {
             Some((name, value)) => drop(variables.insert(name.to_owned(), value.to_owned())),
@@ -64,22 +70,36 @@ fn variables(args: &EnvSetArgs) -> Result<HashMap<String, String>, CliError> {
     if variables.is_empty() && args.variables.is_empty() {
         problems.add("--env-file", "it has no variables: specify a file with NAME=VALUE lines");
     }
-    Ok(problems.finish(variables)?)
+    // An argument takes precedence over the files.
+    for (name, value) in env_files.iter_mut().flat_map(|file| &mut file.variables) {
+        if args.variables.iter().any(|text| text.split('=').next() == Some(name.as_str())) {
+            value.clone_from(&variables[name]);
+        }
+    }
+    Ok(problems.finish(EditStackRequest { set: variables, env_files, ..Default::default() })?)
 }
 
-async fn change(
+/// Prints the changes and the warnings of an edit or a dry run.
+pub(super) fn print(
     session: &Session,
-    args: &EnvChangeArgs,
-    set: HashMap<String, String>,
-    unset: Vec<String>,
+    response: &EditStackResponse,
+    is_dry_run: bool,
 ) -> Result<(), CliError> {
+    if response.differs {
+        session.printer.line(quote::escaped_lines(&response.changes).trim_end())?;
+    } else if is_dry_run && !response.is_unknown {
+        session.printer.line("nothing would change")?;
+    }
+    response.warnings.iter().for_each(|warning| session.printer.warning(warning));
+    Ok(())
+}
+
+async fn change(session: &Session, args: &EnvChangeArgs, request: EditStackRequest) -> Result<(), CliError> {
     let request = EditStackRequest {
         stack: args.stack.clone(),
-        set,
-        unset,
         dry_run: args.dry_run,
         is_confirmed: args.yes,
-        ..Default::default()
+        ..request
     };
     let client = session.client().await?;
     let edit = async |request| client.sources().edit_stack(request).await.map_err(CliError::cluster);
@@ -88,12 +108,7 @@ async fn change(
         edited = edit(EditStackRequest { is_confirmed: true, ..request }).await;
     }
     let response = edited?.into_inner();
-    if response.differs {
-        session.printer.line(quote::escaped_lines(&response.changes).trim_end())?;
-    } else if args.dry_run {
-        session.printer.line("nothing would change")?;
-    }
-    response.warnings.iter().for_each(|warning| session.printer.warning(warning));
+    print(session, &response, args.dry_run)?;
     if response.run > 0 {
         Waiter::new(session, &response.stack, response.run, &args.wait).run(client).await
     } else if response.release > 0 && !args.wait.is_detached() {

@@ -7,19 +7,21 @@ use crate::{
         stack_sources::{FollowArgs, SyncArgs, UnfollowArgs},
     },
     client::Client,
-    commands::{confirmation, registry::read_password, retry::until_over},
+    commands::{cluster_support, confirmation, registry::read_password, retry::until_over},
     error::CliError,
+    output::stack_source,
     terminal,
 };
 use docker_core::words::short_commit;
 use proto::{
     model::Problems,
     wire::{
-        FollowStackRequest, GetStackSourceRequest, GitSource, StackRun, StackSource, StackSourceName,
-        SyncStackRequest, stack_run::State,
+        FollowStackRequest, GetStackSourceRequest, GitSource, PlanRunRequest, PreviewOptions, StackRun,
+        StackSource, StackSourceName, SyncStackRequest, plan_run_request::Request, stack_run::State,
     },
 };
 use std::time::{Duration, Instant};
+use tonic::Status;
 
 /// How long `stack follow` waits for the user to add a deploy key.
 const KEY_TIMEOUT: Duration = Duration::from_secs(600);
@@ -67,7 +69,12 @@ pub async fn follow(session: &Session, args: FollowArgs) -> Result<(), CliError>
             problems.add(flag, "the value is empty: supply one, or omit the option");
         }
     }
+    if args.ttl == Some(0) {
+        problems.add("--ttl", "a preview always expires: specify a duration such as 30d");
+    }
     problems.finish(())?;
+    let (variables, env_files) = env::read_files(&args.env_files)?;
+    let (max, ttl_ms) = (args.max_previews.unwrap_or(0), args.ttl.unwrap_or(0));
     let request = FollowStackRequest {
         stack: args.stack,
         url: args.url,
@@ -78,12 +85,25 @@ pub async fn follow(session: &Session, args: FollowArgs) -> Result<(), CliError>
         password,
         ssh_key,
         ca_pem,
-        variables: env::read_files(&args.env_files)?,
+        variables,
+        env_files,
+        previews: (!args.branches.is_empty()).then_some(PreviewOptions {
+            branches: args.branches,
+            max,
+            ttl_ms,
+        }),
+        version: String::new(),
         force: args.force,
         is_confirmed: args.yes,
         reset_host_keys: args.reset_host_keys,
     };
     let client = session.client().await?;
+    if args.dry_run {
+        return plan(session, &client, Request::Follow(request)).await;
+    }
+    if request.previews.is_some() {
+        cluster_support::require_current(&client, "--branches").await?;
+    }
     let source = client.sources().follow_stack(request).await.map_err(CliError::cluster)?.into_inner();
     let git = source.git.unwrap_or_default();
     if !git.deploy_key.is_empty() {
@@ -110,10 +130,22 @@ pub async fn sync(session: &Session, args: SyncArgs) -> Result<(), CliError> {
         is_confirmed: args.yes,
         confirmed_run: 0,
     };
+    if args.dry_run {
+        return plan(session, &client, Request::Sync(request)).await;
+    }
     let source = client.sources().sync_stack(request).await.map_err(CliError::cluster)?.into_inner();
     Waiter::new(session, &source.stack, source.git.map_or(0, |git| git.requested_run), &args.wait)
         .run(client)
         .await
+}
+
+async fn plan(session: &Session, client: &Client, request: Request) -> Result<(), CliError> {
+    let planned = client.sources().plan_run(PlanRunRequest { request: Some(request) }).await;
+    let planned = planned.map_err(CliError::cluster)?.into_inner();
+    if planned.is_unknown {
+        return Err(CliError::cluster(Status::failed_precondition(planned.warnings.join("\n"))));
+    }
+    env::print(session, &planned, true)
 }
 
 /// Ends following.
@@ -204,6 +236,11 @@ impl<'a> Waiter<'a> {
             Some((State::Canceled | State::Unspecified, _)) => {
                 Some(Err(RunError::Canceled { stack, number }))
             }
+            None if let Some(template) = source.template.filter(|_| git.requested_run == 0) => {
+                self.print_host_keys(&git);
+                self.session.printer.note(&stack_source::listed(&stack, &template));
+                Some(Ok(()))
+            }
             None if git.requested_run != number => Some(Err(RunError::Canceled { stack, number })),
             _ if git.fetch_error.is_empty() => None,
             _ if git.awaits_images => {
@@ -222,7 +259,7 @@ impl<'a> Waiter<'a> {
         }
     }
 
-    fn print(&mut self, git: &GitSource, run: &StackRun) {
+    fn print_host_keys(&mut self, git: &GitSource) {
         let printer = &self.session.printer;
         if let Some(known) = self.host_keys.take() {
             git.host_keys
@@ -230,6 +267,11 @@ impl<'a> Waiter<'a> {
                 .filter(|key| !known.contains(key))
                 .for_each(|key| printer.note(&format!("Pinned the host key {key}")));
         }
+    }
+
+    fn print(&mut self, git: &GitSource, run: &StackRun) {
+        self.print_host_keys(git);
+        let printer = &self.session.printer;
         if self.args.quiet {
             return;
         }

@@ -52,6 +52,9 @@ pub async fn confirm(session: &Session, client: &Client, args: &RmArgs) -> Resul
     for stack in &args.stacks {
         stacks.push(existing_name(client, stack).await?.unwrap_or_else(|| stack.clone()));
     }
+    if !args.force {
+        confirm_previews(session, client, &stacks).await?;
+    }
     let request = ListClusterVolumesRequest { sizes: !args.force, ..Default::default() };
     let listed = cluster_volumes::list(session, client, request).await?.volumes.into_iter();
     let owned = listed.filter(|copy| stacks.contains(&copy.stack) && !is_retired(copy.name()));
@@ -95,6 +98,19 @@ pub async fn confirm(session: &Session, client: &Client, args: &RmArgs) -> Resul
         confirmation::ask(&session.printer, &confirmation::prune_question(&subject, &[]))?;
     }
     Ok(StackData { volumes: defined, backups })
+}
+
+/// Asks before the removal of templates, whose previews the leader then removes.
+async fn confirm_previews(session: &Session, client: &Client, stacks: &[String]) -> Result<(), CliError> {
+    let sources = health::stack_sources(client.channel()).await.map_err(CliError::cluster)?;
+    let templates =
+        sources.iter().filter(|it| stacks.contains(&it.stack)).filter_map(|it| it.template.as_ref());
+    let previews = Vec::from_iter(templates.flat_map(|it| &it.previews).map(|it| it.stack.as_str()));
+    if previews.is_empty() {
+        return Ok(());
+    }
+    let subject = format!(" these previews with their volumes and snapshots: {}.", previews.join(", "));
+    confirmation::ask(&session.printer, &confirmation::prune_question(&subject, &[]))
 }
 
 /// Removes the confirmed data, except that of a stack whose removal failed or that was deployed again.

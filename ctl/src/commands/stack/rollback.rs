@@ -9,11 +9,7 @@ use crate::{
     output::{deploy_summary::DeployOutcome, releases, stack_changes},
 };
 use deployment::{convert::NAMESPACE, frontend::Output, pipeline::data_warnings};
-use proto::{
-    feature_level::is_current,
-    model::Problems,
-    wire::{ListServicesRequest, Release, RollbackStackRequest, StackSpec},
-};
+use proto::wire::{ListServicesRequest, Release, RollbackStackRequest, StackSpec};
 use std::collections::BTreeMap;
 
 /// Restores an earlier release, and waits for it.
@@ -54,14 +50,7 @@ pub async fn run(session: &Session, args: RollbackArgs) -> Result<(), CliError> 
 }
 
 async fn preview(session: &Session, client: &Client, request: RollbackStackRequest) -> Result<(), CliError> {
-    // An older leader would ignore the flag, and roll back.
-    if !is_current(cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level) {
-        return Err(Problems::one(
-            "--dry-run",
-            "it needs a final upgrade: run `shoal swarm upgrade --finalize`",
-        )
-        .into());
-    }
+    cluster_support::require_current(client, "--dry-run").await?;
     let changes =
         client.control().rollback_stack(request).await.map_err(CliError::cluster)?.into_inner().changes;
     if !stack_changes::differ(&changes) {

@@ -53,7 +53,7 @@ impl<'a> Operations<'a> {
         kind: Kind,
     ) -> Result<VolumeOperation, CliError> {
         let (volume, node) = (volume.to_owned(), node.unwrap_or_default());
-        let request = StartVolumeOperationRequest { volume, node, kind: Some(kind) };
+        let request = StartVolumeOperationRequest { volume, node, kind: Some(kind), dry_run: false };
         let started = self.client.volume_backups().start_volume_operation(request).await;
         self.finish(started.map_err(CliError::cluster)?.into_inner()).await
     }

@@ -1,13 +1,14 @@
 //! The RPCs behind each action.
 
-use super::{Action, Kind, backups};
+use super::{Action, Kind, WITH_VOLUMES, backups};
 use crate::api::Api;
 use proto::wire::{
-    Availability, ControlRolloutRequest, GetNodeRequest, GetServiceRequest, ListReleasesRequest, PayloadKind,
-    RemoveClusterImageRequest, RemoveNetworkRequest, RemoveNodeRequest, RemovePayloadRequest,
-    RemoveServiceRequest, RemoveStackRequest, RemoveUserRequest, RollbackServiceRequest,
-    RollbackStackRequest, Service, ServiceSpec, StackSourceName, StartJobRequest, SyncStackRequest,
-    UpdateNodeRequest, UpdateServiceRequest, control_rollout_request::Action as Rollout, service_spec::Mode,
+    ApplyStackResponse, Availability, ControlRolloutRequest, GetNodeRequest, GetServiceRequest,
+    ListReleasesRequest, PayloadKind, RebootNodesRequest, RemoveClusterImageRequest, RemoveNetworkRequest,
+    RemoveNodeRequest, RemovePayloadRequest, RemoveServiceRequest, RemoveStackRequest, RemoveUserRequest,
+    RollbackServiceRequest, RollbackStackRequest, Service, ServiceSpec, StackSourceName, StartJobRequest,
+    SyncStackRequest, UpdateNodeRequest, UpdateServiceRequest, control_rollout_request::Action as Rollout,
+    service_spec::Mode,
 };
 use tonic::{Code, Status};
 
@@ -27,19 +28,14 @@ pub async fn run(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
 async fn attempt(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
     let target = action.target.clone();
     let applied = match action.kind {
-        Kind::SnapshotStack => return backups::snapshot_stack(api, action).await,
-        Kind::RestoreStack | Kind::UndoRestore => return backups::restore_stack(api, action).await,
-        Kind::RestoreVolume => return backups::restore_volume(api, action).await,
+        Kind::SnapshotStack | Kind::RestoreStack | Kind::UndoRestore | Kind::RestoreVolume => {
+            return Ok(backups::start(api, action, false).await?.warnings);
+        }
         Kind::Schedule => return backups::schedule(api, action).await,
         Kind::Scale => update_service(api, action, scale).await,
         Kind::Restart => update_service(api, action, restart).await,
-        Kind::RollBack => {
-            let Service { id, version, .. } = read_service(api, action).await?;
-            let revision = action.to.unwrap_or(0);
-            let request = RollbackServiceRequest { service: id, version, revision, ..Default::default() };
-            api.rollback_service(request).await.map(drop)
-        }
-        Kind::RollBackStack => roll_back_stack(api, action).await,
+        Kind::RollBack => roll_back(api, action, false).await.map(drop),
+        Kind::RollBackStack => roll_back_stack(api, action, false).await.map(drop),
         Kind::SyncStack => {
             api.sync_stack(SyncStackRequest { stack: target, ..Default::default() }).await.map(drop)
         }
@@ -58,10 +54,14 @@ async fn attempt(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
         Kind::StartJob => api.start_job(StartJobRequest { service: target }).await.map(drop),
         Kind::Drain => set_availability(api, target, Availability::Drain).await,
         Kind::Activate => set_availability(api, target, Availability::Active).await,
-        Kind::RemoveService => api.remove_service(RemoveServiceRequest { service: target }).await.map(drop),
-        Kind::RemoveStack => {
-            api.remove_stack(RemoveStackRequest { stack: target, variables: false }).await.map(drop)
+        Kind::Reboot => {
+            api.reboot_nodes(RebootNodesRequest { nodes: vec![target], ..Default::default() }).await.map(drop)
         }
+        Kind::RemoveService => api.remove_service(RemoveServiceRequest { service: target }).await.map(drop),
+        Kind::RemoveStack => api
+            .remove_stack(RemoveStackRequest { stack: target, variables: action.value == WITH_VOLUMES })
+            .await
+            .map(drop),
         Kind::RemoveNode => api.remove_node(RemoveNodeRequest { node: target, force: false }).await.map(drop),
         Kind::RemoveNetwork => api.remove_network(RemoveNetworkRequest { network: target }).await.map(drop),
         Kind::RemoveSecret => remove_payload(api, PayloadKind::Secret, target).await,
@@ -74,7 +74,24 @@ async fn attempt(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
     applied.map(|()| Vec::new())
 }
 
-async fn roll_back_stack(api: &Api, action: &Action) -> Result<(), Status> {
+pub(super) async fn roll_back(api: &Api, action: &Action, dry_run: bool) -> Result<Service, Status> {
+    let Service { id, version, .. } = read_service(api, action).await?;
+    let revision = action.to.unwrap_or(0);
+    api.rollback_service(RollbackServiceRequest {
+        service: id,
+        version,
+        revision,
+        dry_run,
+        ..Default::default()
+    })
+    .await
+}
+
+pub(super) async fn roll_back_stack(
+    api: &Api,
+    action: &Action,
+    dry_run: bool,
+) -> Result<ApplyStackResponse, Status> {
     let stack = action.target.clone();
     let listed = api.list_releases(ListReleasesRequest { stack: stack.clone(), with_specs: false }).await?;
     let newest = listed.releases.last().map_or(0, |release| release.number);
@@ -83,11 +100,11 @@ async fn roll_back_stack(api: &Api, action: &Action) -> Result<(), Status> {
             "stack {stack} has changed to release {newest} meanwhile: close this dialog and review it"
         )));
     }
-    let request = RollbackStackRequest { stack, to: action.to.unwrap_or(0), ..Default::default() };
-    api.rollback_stack(request).await.map(drop)
+    let request = RollbackStackRequest { stack, to: action.to.unwrap_or(0), dry_run, ..Default::default() };
+    api.rollback_stack(request).await
 }
 
-async fn read_service(api: &Api, action: &Action) -> Result<Service, Status> {
+pub(super) async fn read_service(api: &Api, action: &Action) -> Result<Service, Status> {
     let service = api.get_service(GetServiceRequest { service: action.target.clone() }).await?;
     if action.seen.is_some_and(|seen| seen != service.revision) {
         return Err(Status::failed_precondition(format!(

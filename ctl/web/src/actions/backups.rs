@@ -1,4 +1,4 @@
-//! The RPCs behind the actions on snapshots. Each change returns the managers' warnings.
+//! The RPCs behind the actions on snapshots.
 
 use super::{Action, Kind, PolicyCommands};
 use crate::api::Api;
@@ -6,29 +6,35 @@ use proto::{
     model::BackupPolicy,
     wire::{
         self, ListVolumeBackupsRequest, SetBackupPolicyRequest, StartStackOperationRequest,
-        StartVolumeOperationRequest, start_stack_operation_request as stack,
+        StartVolumeOperationRequest, StartVolumeOperationResponse, start_stack_operation_request as stack,
         start_volume_operation_request as volume,
     },
 };
 use tonic::Status;
 
-pub async fn snapshot_stack(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
-    start(api, action, stack::Kind::Snapshot(stack::Snapshot {})).await
-}
-
-pub async fn restore_stack(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
+/// Starts a snapshot or a restore.
+pub async fn start(
+    api: &Api,
+    action: &Action,
+    dry_run: bool,
+) -> Result<StartVolumeOperationResponse, Status> {
     let (snapshot, undo) = (action.value.clone(), action.kind == Kind::UndoRestore);
-    start(api, action, stack::Kind::Restore(stack::Restore { snapshot, undo, ..Default::default() })).await
-}
-
-async fn start(api: &Api, action: &Action, kind: stack::Kind) -> Result<Vec<String>, Status> {
-    let request =
-        StartStackOperationRequest { stack: action.target.clone(), kind: Some(kind), is_partial: false };
-    Ok(api.start_stack_operation(request).await?.warnings)
+    let kind = match action.kind {
+        Kind::RestoreVolume => return restore_volume(api, action, dry_run).await,
+        Kind::SnapshotStack => stack::Kind::Snapshot(stack::Snapshot {}),
+        _ => stack::Kind::Restore(stack::Restore { snapshot, undo, ..Default::default() }),
+    };
+    let (stack, is_partial) = (action.target.clone(), action.is_partial);
+    api.start_stack_operation(StartStackOperationRequest { stack, kind: Some(kind), is_partial, dry_run })
+        .await
 }
 
 /// Restores a volume on another node. If its own has returned since the dialog was opened, a restore would discard current data.
-pub async fn restore_volume(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
+async fn restore_volume(
+    api: &Api,
+    action: &Action,
+    dry_run: bool,
+) -> Result<StartVolumeOperationResponse, Status> {
     let (name, node) = (action.target.clone(), action.value.clone());
     let listed = list(api, action).await?;
     if !listed.volumes.iter().any(|it| it.node_id == node && health::awaits_restore(&listed, it)) {
@@ -37,10 +43,8 @@ pub async fn restore_volume(api: &Api, action: &Action) -> Result<Vec<String>, S
         )));
     }
     let kind = volume::Kind::Restore(volume::Restore { may_leave_node: true, ..Default::default() });
-    Ok(api
-        .start_volume_operation(StartVolumeOperationRequest { volume: name, node, kind: Some(kind) })
-        .await?
-        .warnings)
+    api.start_volume_operation(StartVolumeOperationRequest { volume: name, node, kind: Some(kind), dry_run })
+        .await
 }
 
 /// Reads the commands of a volume's current policy.
@@ -51,6 +55,10 @@ pub async fn policy_commands(api: &Api, action: &Action) -> Result<PolicyCommand
 
 /// Sets a volume's policy, and keeps its commands.
 pub async fn schedule(api: &Api, action: &Action) -> Result<Vec<String>, Status> {
+    if action.value == "default" {
+        let request = SetBackupPolicyRequest { volume: action.target.clone(), ..Default::default() };
+        return Ok(api.set_backup_policy(request).await?.warnings);
+    }
     let parsed = action.value.parse::<BackupPolicy>();
     let options = parsed.map_err(|error| Status::invalid_argument(error.to_string()))?;
     let PolicyCommands { dump, before, after } = action.policy_commands.kept_by(&options);
@@ -60,7 +68,7 @@ pub async fn schedule(api: &Api, action: &Action) -> Result<Vec<String>, Status>
     Ok(api.set_backup_policy(request).await?.warnings)
 }
 
-async fn list(api: &Api, action: &Action) -> Result<wire::ListVolumeBackupsResponse, Status> {
+pub async fn list(api: &Api, action: &Action) -> Result<wire::ListVolumeBackupsResponse, Status> {
     api.list_volume_backups(ListVolumeBackupsRequest { volume: action.target.clone(), ..Default::default() })
         .await
 }

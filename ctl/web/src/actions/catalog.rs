@@ -19,6 +19,7 @@ pub enum Kind {
     Schedule,
     Drain,
     Activate,
+    Reboot,
     RemoveService,
     RemoveStack,
     RemoveNode,
@@ -89,7 +90,8 @@ pub const ENTRIES: &[Entry] = &[
         slug: "sync-stack",
         label: "Sync",
         command: "stack sync",
-        effect: "Deploys the head of the repository, updates images whose tags have moved, and resumes following.",
+        effect: "Deploys the head of the repository, also over changes by hand, updates images whose tags have moved, and \
+                 resumes following.",
         is_destructive: false,
     },
     Entry {
@@ -191,6 +193,14 @@ pub const ENTRIES: &[Entry] = &[
         command: "node update --availability active",
         effect: "Lets the scheduler place tasks on the node again.",
         is_destructive: false,
+    },
+    Entry {
+        kind: Kind::Reboot,
+        slug: "reboot",
+        label: "Reboot",
+        command: "node reboot",
+        effect: "Hands over what can move, reboots the server, and waits until it is healthy.",
+        is_destructive: true,
     },
     Entry {
         kind: Kind::RemoveService,

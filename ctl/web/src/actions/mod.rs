@@ -1,16 +1,29 @@
-//! Changes to the cluster. A button opens a dialog with the equivalent command, whose form applies the change.
+//! Changes to the cluster. A button opens a dialog with the plan and the equivalent command, whose form applies the change.
 
 mod apply;
 mod backups;
 mod catalog;
+mod plan;
 mod policy_commands;
 
-use crate::{api::Api, http::response::Response, page::Page, params::Params, ui};
+use crate::{
+    api::{self, Api},
+    caller::Caller,
+    http::response::Response,
+    page::Page,
+    params::Params,
+    ui,
+    wording::Wording,
+};
 pub use catalog::Kind;
 use maud::{Html, html};
+use plan::{Plan, Planner};
 use policy_commands::PolicyCommands;
 use proto::model::BackupPolicy;
-use tonic::Status;
+use tonic::{Code, Status};
+
+/// The value with which the removal of a template also removes its previews and its variables.
+pub const WITH_VOLUMES: &str = "--volumes";
 
 /// A change to one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +41,10 @@ pub struct Action {
     pub to: Option<u64>,
     /// The newest revision, release or run that the user saw. A rollback, promotion or confirmation fails if there is a newer one.
     pub seen: Option<u64>,
-
+    /// The digest of the plan that the user saw. The action fails if it now has another.
+    pub plan: String,
+    /// Whether a snapshot or restore leaves out the volumes that it cannot cover.
+    pub is_partial: bool,
     /// The commands of the backup policy to replace. They come from the cluster, never from the URL.
     pub policy_commands: PolicyCommands,
 }
@@ -43,7 +59,8 @@ impl Action {
             replicas: None,
             to: None,
             seen: None,
-
+            plan: String::new(),
+            is_partial: false,
             policy_commands: PolicyCommands::default(),
         }
     }
@@ -68,15 +85,10 @@ impl Action {
             replicas,
             to,
             seen,
-
+            plan: params.get("plan").to_owned(),
+            is_partial: !params.get("partial").is_empty(),
             policy_commands: PolicyCommands::default(),
         })
-    }
-
-    /// Reads the commands that a [`Kind::Schedule`] keeps.
-    pub async fn load_policy_commands(&mut self, api: &Api) -> Result<(), Status> {
-        self.policy_commands = backups::policy_commands(api, self).await?;
-        Ok(())
     }
 
     fn url(&self) -> String {
@@ -88,8 +100,11 @@ impl Action {
                 params = params.with(name, number);
             }
         }
-        if !self.value.is_empty() {
-            params = params.with("value", &self.value);
+        let partial = if self.is_partial { "1" } else { "" };
+        for (name, text) in [("value", self.value.as_str()), ("plan", &self.plan), ("partial", partial)] {
+            if !text.is_empty() {
+                params = params.with(name, text);
+            }
         }
         params.url(&format!("actions/{}", self.kind.entry().slug))
     }
@@ -108,11 +123,10 @@ impl Action {
             .map(|it| self.policy_commands.kept_by(&it))
             .unwrap_or_default();
         let (dump, hooks) = (kept.dump_flag(), kept.hook_flags());
-        format!(
-            "shoal {}{value}{dump}{hooks}{to} {}{replicas}",
-            self.kind.entry().command,
-            ui::format::shell_word(&self.target)
-        )
+        let partial = if self.is_partial { " --partial" } else { "" };
+        let is_node = matches!(self.kind, Kind::Drain | Kind::Activate | Kind::Reboot | Kind::RemoveNode);
+        let target = ui::format::shell_word(if is_node { &self.name } else { &self.target });
+        format!("shoal {}{value}{dump}{hooks}{to}{partial} {target}{replicas}", self.kind.entry().command)
     }
 
     /// Renders the button that opens the dialog. Its ID keeps an update from turning it into another action's button.
@@ -120,7 +134,7 @@ impl Action {
         let entry = self.kind.entry();
         html! {
             button.button.primary[self.kind == Kind::RestoreVolume] type="button" id={ (entry.slug) "-" (self.target) "-" (self.to.unwrap_or(0)) @if self.kind != Kind::Schedule { (self.value) } }
-                hx-get=(self.url()) hx-target="#dialog" aria-haspopup="dialog" { (entry.label) }
+                hx-get=(self.url()) hx-target="#dialog" hx-sync="#dialog:replace" aria-haspopup="dialog" { (entry.label) }
         }
     }
 
@@ -128,7 +142,7 @@ impl Action {
         if is_offered { self.button() } else { ui::nothing() }
     }
 
-    pub fn dialog(&self) -> Html {
+    fn dialog(&self, plan: &Plan) -> Html {
         let entry = self.kind.entry();
         html! {
             form hx-post=(self.url()) hx-target="#dialog-error" hx-disable="#dialog-submit" {
@@ -139,7 +153,11 @@ impl Action {
                         (number)
                     }
                 }
-                p.muted { (entry.effect) }
+                p.muted {
+                    @if self.value == WITH_VOLUMES { "Deletes the previews, their data, their settings and their variables. This cannot be undone." }
+                    @else { (entry.effect) }
+                }
+                (plan.view())
                 @if self.kind == Kind::Scale {
                     label.field {
                         "Replicas"
@@ -154,27 +172,56 @@ impl Action {
                             data-dump=(self.policy_commands.dump_flag()) data-hooks=(self.policy_commands.hook_flags());
                     }
                     p.detail #policy-help {
-                        "For example " code { "@hourly" } ", " code { "0 3 * * *,keep=90d" } ", or " code { "off" } "."
+                        "For example " code { "@hourly" } ", " code { "0 3 * * *,keep=90d" } ", " code { "default" } ", or " code { "off" } "."
                     }
                 }
                 (ui::command(&self.command()))
                 div #dialog-error {}
                 footer.buttons {
                     button.button type="button" data-close autofocus[!matches!(self.kind, Kind::Scale | Kind::Schedule)] { "Cancel" }
-                    button #dialog-submit .button.primary.danger[entry.is_destructive] { (entry.label) }
+                    @if plan.obstacle.is_none() { button #dialog-submit .button.primary.danger[entry.is_destructive] { (entry.label) } }
                 }
             }
         }
     }
 }
 
-/// Applies the action of a submitted dialog.
-pub async fn submit(api: &Api, mut action: Action, form: &Params) -> Result<Response, Status> {
-    action.replicas = form.number("replicas")?.or(action.replicas);
+/// Renders the dialog of an action, with its plan or the reason why it would fail.
+pub async fn open(
+    api: &Api,
+    caller: &Caller,
+    wording: &dyn Wording,
+    mut action: Action,
+) -> Result<Response, Status> {
+    let plan = match (Planner { api, caller, wording }).complete(&mut action).await {
+        Err(error) if error.code() == Code::Unauthenticated => return Err(error),
+        Err(error) => Plan { obstacle: Some(api::describe(&error).to_owned()), ..Plan::default() },
+        Ok(plan) => plan,
+    };
+    action.plan = plan.digest();
+    Ok(Response::html(action.dialog(&plan)))
+}
 
+/// Applies the action of a submitted dialog, unless its plan has changed.
+pub async fn submit(
+    api: &Api,
+    caller: &Caller,
+    wording: &dyn Wording,
+    mut action: Action,
+    form: &Params,
+) -> Result<Response, Status> {
+    if !action.plan.is_empty()
+        && (Planner { api, caller, wording }).plan(&action).await?.digest() != action.plan
+    {
+        return Err(Status::failed_precondition(format!(
+            "{} has changed since this plan was made, so nothing was done: close this dialog and review it",
+            action.name
+        )));
+    }
+    action.replicas = form.number("replicas")?.or(action.replicas);
     if action.kind == Kind::Schedule {
         action.value = form.get("policy").trim().to_owned();
-        action.load_policy_commands(api).await?;
+        action.policy_commands = backups::policy_commands(api, &action).await?;
     }
     let warnings = apply::run(api, &action).await?;
     let is_running = matches!(
@@ -185,6 +232,7 @@ pub async fn submit(api: &Api, mut action: Action, form: &Params) -> Result<Resp
             | Kind::RestoreVolume
             | Kind::SyncStack
             | Kind::ConfirmRun
+            | Kind::Reboot
     );
     let outcome = html! { p { (ui::Tone::Good.badge(if is_running { "Started" } else { "Applied" })) " " code { (action.command()) } } };
     Ok(match action.kind {
@@ -201,6 +249,9 @@ pub async fn submit(api: &Api, mut action: Action, form: &Params) -> Result<Resp
         // These remove the object of the open page.
         Kind::RemoveService => Response::navigate(&Page::Services.url()),
         Kind::RemoveStack => Response::navigate(&Page::Stacks.url()),
+        Kind::UnfollowStack if !plan::is_deployed(api, &action.target).await => {
+            Response::navigate(&Page::Stacks.url())
+        }
         Kind::RemoveNode => Response::navigate(&Page::Nodes.url()),
         _ => Response::html(outcome).header("hx-retarget", "#toast"),
     })
@@ -245,11 +296,24 @@ mod tests {
     #[test]
     fn every_action_survives_its_url_and_escapes_its_target() {
         for entry in catalog::ENTRIES {
-            let action = Action { seen: Some(7), ..Action::new(entry.kind, SCRIPT).with_value(SCRIPT) };
+            let action = Action {
+                seen: Some(7),
+                plan: "1a".into(),
+                is_partial: true,
+                ..Action::new(entry.kind, SCRIPT).with_value(SCRIPT)
+            };
             let url = action.url();
             let (kind, query) = url.strip_prefix("actions/").unwrap().split_once('?').unwrap();
             assert_eq!(Action::parse(kind, &Params::parse(query.as_bytes())).unwrap(), action);
-            assert!(!action.dialog().into_string().contains("<script"));
+            let text = || vec![SCRIPT.to_owned()];
+            let plan = Plan {
+                effects: text(),
+                diff: text(),
+                warnings: text(),
+                obstacle: text().pop(),
+                ..Plan::default()
+            };
+            assert!(!action.dialog(&plan).into_string().contains("<script"));
         }
     }
 }

@@ -21,7 +21,7 @@ use std::{
     time::Duration,
 };
 use tokio_util::sync::CancellationToken;
-use tonic::{Status, transport::Channel};
+use tonic::{Code, Status, transport::Channel};
 
 const SESSION_SECONDS: i64 = 12 * 3600;
 /// The longest wait before the wall clock is read again: timers stop while a laptop is suspended.
@@ -141,6 +141,11 @@ impl Session {
             Mode::Hosted(hosting) => identify(hosting.channel(&self.claims.credential, self.client)?).await,
             Mode::Local(local) => match identify(local.channel()).await {
                 Err(error) if api::is_disconnected(&error) => identify(local.reconnect().await?).await,
+                // While its managers restart, a development cluster offers the socket of a worker.
+                Err(error) if error.code() == Code::Unavailable => {
+                    drop(local.reconnect().await);
+                    Err(error)
+                }
                 outcome => outcome,
             },
         }

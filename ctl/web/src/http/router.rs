@@ -76,13 +76,14 @@ async fn route(server: &Server, request: &mut Request) -> Result<Response, Statu
     let authenticated = mode.session(request.headers()).zip(uri.path().strip_prefix(mode.base()));
     let (session, path) = authenticated.ok_or_else(|| Status::unauthenticated("no session"))?;
     if is_post {
-        post(&session, path, &params, request).await
+        post(server, &session, path, &params, request).await
     } else {
         get(server, session, path, params, request).await
     }
 }
 
 async fn post(
+    server: &Server,
     session: &Session,
     path: &str,
     params: &Params,
@@ -91,20 +92,28 @@ async fn post(
     let body = request.body_mut();
     match path.split_once('/').unwrap_or((path, "")) {
         ("logout", "") => Ok(Response::redirect(login::PATH).header("set-cookie", &session.log_out())),
-        step @ (("deploy", "" | "preview") | ("follow", "")) => {
+        step @ ("deploy" | "follow", "" | "preview") => {
             let (api, caller) = session.connect().await?;
             pages::deploy::authorize(&caller)?;
             let form = form::read(body, form::PASTE).await?;
             match step {
-                ("follow", _) => pages::follow::submit(&api, &form).await,
+                ("follow", "") => pages::follow::submit(&api, &form).await,
+                ("follow", _) => pages::follow::preview(&api, &form).await,
                 (_, "") => pages::deploy::apply(&api, &form).await,
                 _ => pages::deploy::preview(&api, &form).await,
             }
         }
         ("actions", kind) => {
             let action = actions::Action::parse(kind, params)?;
-            let (api, _) = session.connect().await?;
-            actions::submit(&api, action, &form::read(body, form::ACTION).await?).await
+            let (api, caller) = session.connect().await?;
+            actions::submit(
+                &api,
+                &caller,
+                &*server.cli.wording,
+                action,
+                &form::read(body, form::ACTION).await?,
+            )
+            .await
         }
         _ => Err(Status::not_found("there is no such action")),
     }
@@ -118,12 +127,9 @@ async fn get(
     request: &mut Request,
 ) -> Result<Response, Status> {
     if let Some(kind) = path.strip_prefix("actions/") {
-        let mut action = actions::Action::parse(kind, &params)?;
-        if action.kind == actions::Kind::Schedule {
-            let (api, _) = session.connect().await?;
-            action.load_policy_commands(&api).await?;
-        }
-        return Ok(Response::html(action.dialog()));
+        let action = actions::Action::parse(kind, &params)?;
+        let (api, caller) = session.connect().await?;
+        return actions::open(&api, &caller, &*server.cli.wording, action).await;
     }
     if let Some(page) = path.strip_suffix(".txt").and_then(Page::parse)
         && let Some(target) = page.log_target()

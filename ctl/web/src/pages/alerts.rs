@@ -12,7 +12,7 @@ use crate::{
 };
 use docker_core::times::in_words;
 use maud::{Html, html};
-use proto::wire::{Alert, AlertChannel, AlertSilence, ListAlertsRequest, ListAlertsResponse};
+use proto::wire::{Alert, AlertChannel, AlertSilence, Incident, ListAlertsRequest, ListAlertsResponse};
 use std::time::Duration;
 use tonic::Status;
 
@@ -67,10 +67,18 @@ fn keywords(alert: &Alert) -> String {
 fn row(cx: &Context, alert: &Alert) -> Row<5> {
     let (cause, is_firing) = (alert.incident.clone().unwrap_or_default(), alert.resolved_at == 0);
     let end = if is_firing { cx.now_ms } else { alert.resolved_at };
+    // The alert has the text of its start, whose advice may do harm by now.
+    let is_same = |it: &&Incident| incident::parts(it).any(|part| part.subject == cause.subject);
+    let current = cx.incidents.iter().find(is_same).filter(|_| is_firing && !is_notice(alert));
     let cells = [
         incident::name(&cause),
         state(alert).badge(),
-        incident::explanation(&cause, is_firing || is_notice(alert), &|_| ui::nothing()),
+        html! {
+            (incident::explanation(current.unwrap_or(&cause), current.is_some() || is_notice(alert), &|_| ui::nothing()))
+            @if is_firing && current.is_none() && !is_notice(alert) {
+                (ui::detail("The checks no longer find this problem. The alert ends if it stays away."))
+            }
+        },
         html! { (cx.time(alert.started_at)) p.detail { (format::minute(alert.started_at)) " UTC" } },
         html! { @if !is_notice(alert) { (in_words(Duration::from_millis(end.abs_diff(alert.started_at)))) } },
     ];
@@ -122,7 +130,10 @@ mod tests {
             ..Default::default()
         });
         let listed = ListAlertsResponse { alerts: alerts.into(), ..Default::default() };
-        let shown = text(view(&context(Level::Viewer, ""), listed));
+        let cleared = text(view(&context(Level::Viewer, ""), listed.clone()));
+        assert!(cleared.contains("no longer find") && !cleared.contains("shoal node ps"), "{cleared}");
+        let cx = Context { incidents: vec![fixtures::incident("node", "w1")], ..context(Level::Viewer, "") };
+        let shown = text(view(&cx, listed));
         assert!(shown.contains("Duration w1 Firing Down shoal node ps w1"), "{shown}");
         assert!(shown.ends_with("w2 Resolved Down now Jan 1 00:00 UTC 3 minutes"), "{shown}");
     }

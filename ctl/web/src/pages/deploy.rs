@@ -2,7 +2,7 @@
 
 use super::{follow, stack_source};
 use crate::{
-    api::Api,
+    api::{self, Api},
     caller::Caller,
     http::response::Response,
     page::Page,
@@ -53,7 +53,12 @@ fn existing_stack(source: &StackSource) -> Html {
         input type="hidden" name="name" value=(source.stack);
         input type="hidden" name="version" value=(source.version);
         @if is_followed {
-            p.muted { "The Compose file comes from the repository. A change of variables deploys its head." }
+            p.muted {
+                "The Compose file comes from the repository. "
+                @if source.is_suspended { "Following is suspended, so variables are only stored until you choose Sync." }
+                @else if source.template.is_some() { "A change of variables deploys every preview." }
+                @else { "A change of variables deploys its head." }
+            }
         } @else {
             @if !source.has_text {
                 (ui::notice(Tone::Neutral, "The cluster does not have this stack's file, because a client deployed it. Paste it here."))
@@ -84,17 +89,26 @@ fn existing_stack(source: &StackSource) -> Html {
 /// Renders the form, which updates of the page leave as it is.
 fn form(fields: Html, offers_prune: bool) -> Html {
     html! {
-        form #deploy hx-post="deploy/preview" hx-target="#plan" hx-morph-skip spellcheck="false" autocapitalize="off" autocomplete="off" {
+        form #deploy .planned hx-post="deploy/preview" hx-target="#plan" hx-morph-skip spellcheck="false" autocapitalize="off" autocomplete="off" {
             div.fields {
                 (fields)
                 div.toolbar {
-                    @if offers_prune { label.checkbox { input type="checkbox" name="prune"; "Remove what is not in the file" } }
-                    button.button { "Preview changes" }
+                    @if offers_prune { label.checkbox { input type="checkbox" name="prune"; "Remove what is not in the file" (flag("--prune")) } }
+                    (preview_button())
                 }
             }
             div #plan .fields aria-live="polite" {}
         }
     }
+}
+
+pub(super) fn preview_button() -> Html {
+    html! { button.button { "Preview changes" } span.muted.pending role="status" { "Comparing…" } }
+}
+
+/// Names the option of the CLI that a field stands for, which the cluster's messages refer to.
+pub(super) fn flag(name: &str) -> Html {
+    html! { code.muted aria-hidden="true" { (name) } }
 }
 
 fn file_field(text: &str, is_required: bool) -> Html {
@@ -123,8 +137,32 @@ pub fn authorize(caller: &Caller) -> Result<(), Status> {
 
 pub async fn preview(api: &Api, form: &Params) -> Result<Response, Status> {
     let request = request(form, true)?;
-    let prune = request.prune;
-    Ok(Response::html(plan(&api.edit_stack(request).await?, prune)))
+    let (prune, stack) = (request.prune, request.stack.clone());
+    let mut planned = api::dry_run(api, &stack, api.edit_stack(request)).await?;
+    match form.get("version") {
+        "" => planned.warnings.extend(existing(api, &planned.stack).await?),
+        opened if opened != planned.version && !planned.version.is_empty() => {
+            let warning = "the stack has changed since you opened this form: the changes below are from what it has now";
+            planned.warnings.insert(0, warning.to_owned());
+        }
+        _ => {}
+    }
+    Ok(Response::html(plan(&planned, Page::Deploy, prune)))
+}
+
+/// Returns the warning for a form that was opened for a new stack, and names one that exists.
+pub(super) async fn existing(api: &Api, stack: &str) -> Result<Option<String>, Status> {
+    let source = if stack.is_empty() { None } else { stack_source::get(api, stack).await? };
+    Ok(source.map(|source| {
+        let replaced = match &source.git {
+            Some(git) => format!(", and follows {}", git.url),
+            None if source.has_text => {
+                ", and has a stored Compose file, which a successful deployment replaces".to_owned()
+            }
+            None => String::new(),
+        };
+        format!("stack {stack} already exists{replaced}")
+    }))
 }
 
 pub async fn apply(api: &Api, form: &Params) -> Result<Response, Status> {
@@ -143,9 +181,17 @@ pub(super) fn variables(form: &Params) -> Result<HashMap<String, String>, Status
     )
 }
 
+/// Returns the version that the plan was made for or, if that is unknown, the one that the form was opened with.
+pub(super) fn planned_version(form: &Params) -> String {
+    Some(form.get("planned_version")).filter(|it| !it.is_empty()).unwrap_or(form.get("version")).to_owned()
+}
+
 fn request(form: &Params, dry_run: bool) -> Result<EditStackRequest, Status> {
+    // The name may have come from the file.
+    let stack =
+        Some(form.get("planned_name")).filter(|it| !dry_run && !it.is_empty()).unwrap_or(form.get("name"));
     Ok(EditStackRequest {
-        stack: form.get("name").trim().to_owned(),
+        stack: stack.trim().to_owned(),
         // Browsers send every line break as CRLF.
         text: Some(form.get("compose").replace("\r\n", "\n")).filter(|text| !text.is_empty()),
         set: variables(form)?,
@@ -153,22 +199,29 @@ fn request(form: &Params, dry_run: bool) -> Result<EditStackRequest, Status> {
         prune: !form.get("prune").is_empty(),
         dry_run,
         // The button follows a preview, which shows the questions as warnings.
-        is_confirmed: true,
-        version: form.get("version").to_owned(),
+        is_confirmed: dry_run || !form.get("confirmed").is_empty(),
+        version: if dry_run { String::new() } else { planned_version(form) },
+        env_files: Vec::new(),
     })
 }
 
-fn plan(response: &EditStackResponse, prune: bool) -> Html {
+/// Renders the result of a dry run, with the button that applies it to the version that it was compared with.
+pub(super) fn plan(response: &EditStackResponse, page: Page, is_dangerous: bool) -> Html {
     html! {
         h2 { "Changes to " (response.stack) }
         @for warning in &response.warnings { (ui::notice(Tone::Warning, sentence(warning))) }
         @if response.differs {
             (ui::diff(response.changes.lines()))
+        } @else if !response.is_unknown {
+            (ui::notice(Tone::Good, if page == Page::Follow { "No service would change." } else { "Nothing would change." }))
+        }
+        @if response.differs || response.is_unknown || page == Page::Follow {
+            input type="hidden" name="planned_name" value=(response.stack);
+            input type="hidden" name="planned_version" value=(response.version);
+            @if !response.is_unknown { input type="hidden" name="confirmed" value="1"; }
             div.buttons {
-                button.button.primary.danger[prune] type="button" hx-post="deploy" hx-target="#plan" hx-disable="this" { "Deploy" }
+                button.button.primary.danger[is_dangerous] type="button" hx-post=(page.url()) hx-target="#plan" hx-disable="this" { "Deploy" }
             }
-        } @else {
-            (ui::notice(Tone::Good, "Nothing would change."))
         }
     }
 }

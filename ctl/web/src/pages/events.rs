@@ -2,7 +2,7 @@
 
 use crate::{
     api::Api,
-    page::{Page, TaskTab},
+    page::{Page, ServiceTab, TaskTab},
     ui::{
         self, Context,
         list::{List, Row, table},
@@ -83,6 +83,10 @@ fn row(cx: &Context, Entry { key, at_ms, event }: &Entry) -> Row<4> {
         _ if event.action == "remove" => ui::text(name),
         "service" => ui::link(&Page::service(name), name),
         "node" => ui::link(&Page::Node(event.id.clone()), name),
+        // An ended task may be gone, but its service still has its lines.
+        "container" if let Some((service, _)) = name.rsplit_once('.').filter(|_| event.action != "start") => {
+            ui::link(&Page::Service(service.to_owned(), ServiceTab::Logs), name)
+        }
         "container" => ui::link(&Page::Task(event.id.clone(), TaskTab::Overview), name),
         _ => ui::text(name),
     };

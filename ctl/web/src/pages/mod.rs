@@ -110,7 +110,8 @@ impl Visit {
 /// Returns the incidents for a page that shows the health of objects. The overview and a node's page run the checks themselves.
 async fn incidents(api: &Api, page: &Page) -> Result<Vec<Incident>, Status> {
     match page {
-        Page::Services
+        Page::Alerts
+        | Page::Services
         | Page::Service(..)
         | Page::Stacks
         | Page::Stack(_)

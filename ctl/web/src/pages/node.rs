@@ -48,6 +48,7 @@ fn view(
         @if cx.caller.may_change("") {
             @if spec.availability() != Availability::Active { (button(Kind::Activate)) }
             @if spec.availability() != Availability::Drain { (button(Kind::Drain)) }
+            @if cx.caller.is_admin() && down.is_none() { (button(Kind::Reboot)) }
             @if cx.caller.is_admin() && down.is_some() { (button(Kind::RemoveNode)) }
         }
     };
@@ -57,7 +58,7 @@ fn view(
         (facts(node, allocation, load))
         @if let Some(loss) = &health.node_loss { (node_loss::of_node(loss, nodes::name(node))) }
         (charts::section(cx, load, load_series::Kind::Node, false))
-        (tasks::section(cx, tasks, std::slice::from_ref(node), "shoal service explain SERVICE"))
+        (tasks::section(cx, None, tasks, std::slice::from_ref(node), "shoal service explain SERVICE"))
         (ui::labels(&spec.labels))
     }
 }

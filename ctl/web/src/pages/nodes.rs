@@ -3,6 +3,7 @@
 use crate::{
     api::Api,
     load::Load,
+    objects::node_name,
     page::Page,
     ui::{
         self, Context, Tone, format,
@@ -12,7 +13,9 @@ use crate::{
 };
 use docker_core::{node::hostname, words};
 use maud::{Html, html};
-use proto::wire::{ListAllocationsRequest, ListNodesRequest, Node, NodeAllocation};
+use proto::wire::{
+    GetClusterRequest, ListAllocationsRequest, ListNodesRequest, Node, NodeAllocation, RebootRound,
+};
 use std::collections::HashMap;
 use tonic::Status;
 
@@ -23,15 +26,38 @@ const LIST: List<8> = List {
 };
 
 pub async fn load(api: &Api, cx: &Context, load: &Load) -> Result<Html, Status> {
-    let fleet = Fleet::fetch(api).await?;
+    let (fleet, cluster) = tokio::try_join!(Fleet::fetch(api), api.get_cluster(GetClusterRequest {}))?;
     let keywords =
         |node: &Node| [hostname(node), &node.id, role(node), address(node), status::node(node).1].join(" ");
     let scope = if cx.caller.stacks.is_empty() { "tasks" } else { "your stacks" };
     Ok(html! {
         (cx.heading(&format!("The cluster's machines, their usage, and the capacity that {scope} reserve."), ui::nothing()))
         (super::charts::failure(load))
+        @if let Some(round) = &cluster.reboots { (reboots(cx, round, &fleet.nodes)) }
         (LIST.view(cx, &fleet.nodes, keywords, |node| fleet.row(node, load)))
     })
+}
+
+/// Renders the running round of reboots, or the last one.
+fn reboots(cx: &Context, round: &RebootRound, nodes: &[Node]) -> Html {
+    let tone = match round.ended_at {
+        None => Tone::Busy,
+        Some(_) if round.errors.is_empty() => Tone::Neutral,
+        Some(_) => Tone::Warning,
+    };
+    let pending = Vec::from_iter(round.pending_node_ids.iter().map(|id| node_name(nodes, id)));
+    let body = html! {
+        p {
+            @match round.ended_at {
+                Some(at) => { "The last round of reboots ended " (cx.time(at)) "." }
+                None => { "Rebooting " (node_name(nodes, &round.current_node_id)) }
+            }
+        }
+        @if !round.done.is_empty() { p.detail { "Rebooted: " (round.done.join(", ")) } }
+        @if round.ended_at.is_none() && !pending.is_empty() { p.detail { "Next: " (pending.join(", ")) } }
+        @for error in &round.errors { (ui::detail(&format::sentence(error))) }
+    };
+    html! { div #reboots { (ui::notice(tone, body)) } }
 }
 
 /// All nodes with their allocations, those with a problem first.
@@ -117,4 +143,22 @@ pub fn capacity(node: &Node, allocation: NodeAllocation, load: &Load) -> [Html; 
             cell(Some(used), total, format!("{} free", format::bytes(total.saturating_sub(used))))
         }),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{context, text};
+    use proto::wire::Level;
+
+    #[test]
+    fn a_round_of_reboots_shows_its_progress() {
+        let (done, pending_node_ids) = (vec!["w1".into()], vec!["m1".into()]);
+        let round =
+            RebootRound { current_node_id: "w2".into(), done, pending_node_ids, ..Default::default() };
+        assert_eq!(
+            text(reboots(&context(Level::Viewer, ""), &round, &[])),
+            "Rebooting w2 Rebooted: w1 Next: m1"
+        );
+    }
 }

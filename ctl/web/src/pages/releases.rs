@@ -3,6 +3,7 @@
 use crate::{
     actions::{Action, Kind},
     api::Api,
+    page::{Page, ServiceTab},
     ui::{self, Context, Tone},
 };
 use docker_core::words;
@@ -55,6 +56,8 @@ fn card(cx: &Context, stack: &str, release: &Release, before: Option<&Release>, 
                     p.detail { (service.name) " was not updated" }
                 } @else if !service.waiting_for.is_empty() {
                     p.detail { (service.name) ": " (service.waiting_for) }
+                } @else if service.is_step && service.changed {
+                    p.detail { "Step: " (ui::link(&Page::Service(service.name.clone(), ServiceTab::Logs), &service.name)) }
                 }
             }
             @let lines = changes(cx, before, release);

@@ -5,13 +5,20 @@ use crate::{
     actions::{Action, Kind},
     api::Api,
     page::Page,
-    ui::{self, Context, Tone, format::sentence, icon::Icon},
+    ui::{
+        self, Context, Tone,
+        format::sentence,
+        icon::Icon,
+        list::{Row, table},
+    },
 };
 use docker_core::words;
 use maud::{Html, html};
 use proto::{
     model::git::GitUrl,
-    wire::{GetStackSourceRequest, GitSource, StackRun, StackSource, stack_run::State},
+    wire::{
+        GetStackSourceRequest, GitSource, Preview, PreviewTemplate, StackRun, StackSource, stack_run::State,
+    },
 };
 use tonic::{Code, Status};
 
@@ -28,7 +35,9 @@ pub fn badge(source: &StackSource) -> Html {
     let Some(git) = &source.git else { return ui::nothing() };
     let tone = match git.runs.last().map(StackRun::state) {
         _ if source.is_suspended || !git.fetch_error.is_empty() => Tone::Warning,
+        Some(State::Succeeded) if git.is_rejected => Tone::Warning,
         Some(state) if git.requested_run == 0 => tone(state),
+        None if source.template.is_some() && git.requested_run == 0 => Tone::Good,
         _ => Tone::Busy,
     };
     tone.badge(&words::source_state(source))
@@ -39,6 +48,7 @@ pub fn view(cx: &Context, source: &StackSource) -> Html {
     html! {
         @if let Some(git) = &source.git {
             (repository(cx, source, git))
+            @if let Some(template) = &source.template { (ui::section("Previews", previews(template))) }
             @if !git.runs.is_empty() { (ui::section("Runs", runs(cx, source, git))) }
         } @else if !source.has_text {
             (ui::empty_state(Icon::File, "The cluster has no source for this stack", html! {
@@ -59,8 +69,12 @@ pub fn view(cx: &Context, source: &StackSource) -> Html {
 
 fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Html {
     let may_change = cx.caller.may_change(&source.stack);
+    let options = source.template.as_ref().and_then(|it| it.options.as_ref());
     let facts = [
         ("Repository", ui::code(&git.url)),
+        ("Branches", options.map(|it| ui::code(&it.branches.join(", "))).unwrap_or_default()),
+        ("Preview of", source.preview.as_ref().map(|it| ui::stack_link(&it.template)).unwrap_or_default()),
+        ("Addresses", source.preview.as_ref().map(addresses).unwrap_or_default()),
         ("Variables", ui::text(source.variables.join(", "))),
         ("Files", ui::text(git.files.join(", "))),
         ("Profiles", ui::text(git.profiles.join(", "))),
@@ -81,7 +95,7 @@ fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Html {
             }))
         }
         (ui::facts(&facts))
-        details #access .card.access open[git.runs.is_empty()] {
+        details #access .card.access open[needs_key || git.runs.is_empty() && source.template.is_none()] {
             summary { "Access and settings" }
             div.fields {
                 (copyable("Deploy key", &git.deploy_key))
@@ -91,9 +105,40 @@ fn repository(cx: &Context, source: &StackSource, git: &GitSource) -> Html {
                 }
                 @for key in &git.host_keys { p.detail { "Pinned host key: " code { (key) } } }
                 @if may_change {
-                    div.buttons { (follow::button(cx, &source.stack, "Change repository")) (Action::new(Kind::UnfollowStack, &source.stack).button()) }
+                    div.buttons {
+                        @if source.preview.is_none() { (follow::button(cx, &source.stack, "Change repository")) }
+                        (Action::new(Kind::UnfollowStack, &source.stack).button_if(source.template.is_none()))
+                    }
                 }
             }
+        }
+    }
+}
+
+fn previews(template: &PreviewTemplate) -> Html {
+    let deployed = template.previews.iter().map(|source| {
+        let preview = source.preview.clone().unwrap_or_default();
+        Row(
+            source.stack.clone(),
+            [ui::code(&preview.branch), ui::stack_link(&source.stack), badge(source), addresses(&preview)],
+        )
+    });
+    let waiting = template.waiting.iter().enumerate().map(|(index, branch)| {
+        Row(
+            format!("waiting-{index}"),
+            [ui::code(branch), ui::nothing(), Tone::Neutral.badge("waiting"), ui::nothing()],
+        )
+    });
+    if template.previews.is_empty() && template.waiting.is_empty() {
+        return html! { p.muted { "None. Push a branch that matches." } };
+    }
+    table(["Branch", "Stack", "Status", "Addresses"], deployed.chain(waiting))
+}
+
+fn addresses(preview: &Preview) -> Html {
+    html! {
+        @for address in &preview.addresses {
+            p { @if address.starts_with("http") { a href=(address) rel="noreferrer" { (address) } } @else { (ui::code(address)) } }
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{deploy, follow, logs, releases, routes, services, stack_data, stack_source};
 use crate::{
-    actions::{Action, Kind},
+    actions::{Action, Kind, WITH_VOLUMES},
     api::Api,
     objects::service_stack,
     page::Page,
@@ -67,12 +67,12 @@ pub async fn load_one(api: &Api, cx: &Context, stack: &str) -> Result<Html, Stat
     let members: Vec<_> = all.services.iter().filter(|service| service_stack(service) == name).collect();
     let buttons = html! {
         @if cx.caller.may_change(name) {
-            (Action::new(Kind::RemoveStack, name).button())
-            (Action::new(Kind::SyncStack, name).button_if(source.git.is_some()))
+            (Action::new(Kind::RemoveStack, name).with_value(if source.template.is_some() { WITH_VOLUMES } else { "" }).button())
+            (Action::new(Kind::SyncStack, name).button_if(source.git.is_some() && source.template.is_none()))
             (deploy::button(cx, name))
         }
     };
-    let badges = html! { (health(cx, &stack, &members).badge()) (stack_source::badge(&source)) };
+    let badges = html! { @if source.template.is_none() { (health(cx, &stack, &members).badge()) } (stack_source::badge(&source)) };
     let heading = ui::object_heading(&Page::Stacks, name, badges, buttons);
     let tabs = [
         (Page::Stack as fn(String) -> Page, "Overview"),
@@ -135,7 +135,7 @@ fn row(cx: &Context, stack: &Stack, members: &[&Service], source: Option<&StackS
     let desired = members.iter().map(|service| u64::from(status::expected_tasks(service))).sum();
     let cells = [
         ui::stack_link(name(stack)),
-        health(cx, stack, members).badge(),
+        html! { @if source.is_none_or(|it| it.template.is_none()) { (health(cx, stack, members).badge()) } },
         ui::text(members.len()),
         ui::meter(running, desired, &format!("{running}/{desired}")),
         source.map(stack_source::badge).unwrap_or_default(),

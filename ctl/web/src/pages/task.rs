@@ -14,14 +14,17 @@ use proto::wire::{GetTaskRequest, ListNodesRequest, Node, Task};
 use tonic::Status;
 
 pub async fn load(api: &Api, cx: &Context, id: &str, tab: TaskTab) -> Result<Html, Status> {
-    let task = api.get_task(GetTaskRequest { task: id.to_owned() }).await?;
+    let (task, listed) = tokio::try_join!(
+        api.get_task(GetTaskRequest { task: id.to_owned() }),
+        api.list_nodes(ListNodesRequest {})
+    )?;
     let body = match tab {
-        TaskTab::Overview => overview(cx, &task, &api.list_nodes(ListNodesRequest {}).await?.nodes),
+        TaskTab::Overview => overview(cx, &task, &listed.nodes),
         TaskTab::Logs => logs::view(cx),
         TaskTab::Terminal => terminal(&task),
     };
     Ok(html! {
-        (ui::object_heading(&Page::service(service_name(&task)), &task_name(&task), status::task(&task).badge(), ui::nothing()))
+        (ui::object_heading(&Page::service(service_name(&task)), &task_name(&task), status::task(&task, &listed.nodes).badge(), ui::nothing()))
         (cx.tabs(&TaskTab::ALL.map(|(tab, _, title)| (Page::Task(id.to_owned(), tab), title))))
         (body)
     })
@@ -40,7 +43,7 @@ fn overview(cx: &Context, task: &Task, nodes: &[Node]) -> Html {
         ("Created", cx.time(task.created_at)),
     ];
     html! {
-        @if !reason.is_empty() { (ui::notice(status::task(task).0, sentence(&reason))) }
+        @if !reason.is_empty() { (ui::notice(status::task(task, nodes).0, sentence(&reason))) }
         (ui::facts(&facts))
         @if !reported.last_lines.is_empty() {
             (ui::section("Last output", html! { pre.card { (reported.last_lines.join("\n")) } }))

@@ -5,12 +5,12 @@ use crate::{
     page::Page,
     ui::{
         self, Context, Tone, format,
-        list::{List, Row},
+        list::{List, Row, table},
     },
 };
 use maud::{Html, html};
 use proto::{
-    model::retired::is_retired,
+    model::retired::{RETENTION, Retired, is_retired},
     wire::{
         ClusterVolume, ListClusterVolumesRequest, ListVolumeBackupsRequest, ListVolumeBackupsResponse,
         ReplicatedVolume, VolumeBackupStatus, cluster_volume, replicated_volume::State,
@@ -31,7 +31,7 @@ const SET_POLICY: &str = "shoal volume update --backup @daily VOLUME";
 
 pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
     let mut listed = api.list_cluster_volumes(ListClusterVolumesRequest::default()).await?;
-    listed.volumes.retain(|it| !is_retired(it.name()));
+    let retired = Vec::from_iter(listed.volumes.extract_if(.., |it| is_retired(it.name())));
     let backups = backups(api, "").await?;
     let replicated = health::replicated_volumes(api.0.clone()).await?;
     Ok(html! {
@@ -42,7 +42,29 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Html, Status> {
         }
         (notices(&listed.volumes, &backups))
         (LIST.view(cx, &listed.volumes, keywords, |it| row(cx, it, &backups, &replicated)))
+        @if !retired.is_empty() { (ui::section("Retired copies", retired_copies(cx, &retired))) }
     })
+}
+
+fn retired_copies(cx: &Context, copies: &[ClusterVolume]) -> Html {
+    let row = |copy: &ClusterVolume| {
+        let retired = Retired::parse(copy.name());
+        let at = retired.and_then(Retired::retired_at);
+        let expiry = at
+            .filter(|_| retired.is_some_and(|it| it.reason.expires()))
+            .map(|at| cx.time((at + RETENTION).0));
+        let cells = [
+            ui::text(copy.name()),
+            ui::link(&Page::Node(copy.node_id.clone()), &copy.hostname),
+            at.map(|at| cx.time(at.0)).unwrap_or_default(),
+            expiry.unwrap_or_else(|| html! { span.muted { "Not automatically" } }),
+        ];
+        Row(format!("{}-{}", copy.node_id, copy.name()), cells)
+    };
+    html! {
+        p.muted { "The data that a restore, a move or a removal has replaced. No service uses it." }
+        (table(["Name", "Node", "Retired", "Deleted"], copies.iter().map(row)))
+    }
 }
 
 /// Lists the backups of a stack, or all for an empty name.
@@ -99,13 +121,17 @@ fn row(
     let backup = backup_of(listed, backups);
     let volume = listed.volume.clone().unwrap_or_default();
     let cells = [
-        ui::text(&volume.name),
+        html! {
+            (volume.name)
+            @if listed.status() == cluster_volume::Status::Abandoned { " " (Tone::Warning.badge("Abandoned")) }
+            @if listed.is_unreachable { " " (Tone::Bad.badge("Unreachable")) }
+        },
         match listed.status() {
             cluster_volume::Status::Lost => ui::text(format!("{} (removed)", listed.hostname)),
             _ => ui::link(&Page::Node(listed.node_id.clone()), &listed.hostname),
         },
         html! { (volume.driver) @if let Some(it) = replicated { " " (replication(it)) } },
-        ui::service_links(&listed.services),
+        html! { @if listed.status() != cluster_volume::Status::Abandoned { (ui::service_links(&listed.services)) } },
         ui::text(volume.containers),
         ui::text(backup.and_then(|it| it.size_bytes).map(format::bytes).unwrap_or_default()),
         backup.map_or_else(ui::nothing, |it| last_backup(cx, it)),

@@ -33,11 +33,17 @@ pub fn is_about_node(part: &Incident, name: &str) -> bool {
 pub fn list(caller: &Caller, all: &[Incident], is_relevant: &dyn Fn(&Incident) -> bool) -> Html {
     let incidents: Vec<&Incident> = all.iter().filter(|incident| parts(incident).any(is_relevant)).collect();
     let Some(worst) = incidents.iter().copied().map(tone).min() else { return super::nothing() };
-    let items = incidents.iter().map(|incident| {
+    let items = incidents.iter().map(|&incident| {
+        // On an object's page, its own stack's effects come first, and no button changes another's.
+        let stacks = Vec::from_iter(parts(incident).filter(|it| is_relevant(it)).map(|it| it.stack.as_str()));
+        let is_own = |part: &Incident| is_relevant(incident) || stacks.contains(&part.stack.as_str());
+        let mut incident = incident.clone();
+        incident.effects.sort_by_key(|effect| (!is_relevant(effect), !is_own(effect)));
+        let incident = &incident;
         html! {
             li.incident {
                 div { (name(incident)) (tone(incident).badge(if incident.is_critical { "critical" } else { "warning" })) }
-                (explanation(incident, true, &|part| restore_button(caller, part)))
+                (explanation(incident, true, &|part| if is_own(part) { restore_button(caller, part) } else { super::nothing() }))
             }
         }
     });
@@ -110,6 +116,19 @@ mod tests {
             text(view),
             "1 problem w1 Critical Down shoal node ps w1 Effects db : down shoal service ps db"
         );
+    }
+
+    #[test]
+    fn a_stack_is_offered_only_its_own_restores_and_sees_them_first() {
+        let volume = |stack: &str| Incident {
+            restore_from: "n1".into(),
+            stack: stack.into(),
+            ..incident("volume", stack)
+        };
+        let node = [Incident { effects: vec![volume("blog"), volume("shop")], ..incident("node", "w1") }];
+        let shown = text(list(&Caller::new(None), &node, &|part| part.stack == "shop"));
+        let (before, after) = shown.split_once("Restore on another node").unwrap();
+        assert!(!before.contains("blog") && after.contains("blog") && !after.contains("Restore"), "{shown}");
     }
 
     #[test]

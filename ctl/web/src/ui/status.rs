@@ -112,7 +112,14 @@ pub fn rollout(state: RolloutState) -> Health {
     }
 }
 
-pub fn task(task: &Task) -> Health {
+/// Returns the state of a task, which is unknown while its node is down.
+pub fn task(task: &Task, nodes: &[Node]) -> Health {
+    let is_down = |node: &Node| node.status.as_ref().is_some_and(|it| it.state() == NodeState::Down);
+    if objects::task_state(task) <= TaskState::Running
+        && nodes.iter().any(|it| it.id == task.node_id && is_down(it))
+    {
+        return Health(Tone::Bad, "node down");
+    }
     let health = task.status.as_ref().and_then(|status| status.health.as_ref());
     let state = objects::task_state(task);
     let tone = match state {

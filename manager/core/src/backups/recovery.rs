@@ -206,6 +206,7 @@ fn plan(
         volume: set.name.clone(),
         node: set.node.to_string(),
         kind: Some(request::Kind::Restore(request::Restore { snapshot, to_node, ..Default::default() })),
+        dry_run: false,
     };
     Ok(start(state, None, &restore, now, ids)?.transaction)
 }
@@ -435,6 +436,7 @@ pub(super) mod tests {
                     volume: "db".into(),
                     node: String::new(),
                     kind: Some(request::Kind::Restore(options)),
+                    dry_run: false,
                 };
                 let planned = start(state, None, &restore, harness.now, &mut TrialIds::default()).unwrap();
                 assert_eq!((planned.operation.source, planned.operation.target), (new, new));

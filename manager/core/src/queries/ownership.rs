@@ -1,8 +1,12 @@
 //! Which objects, hosts and volumes belong to a user's stacks.
 
-use crate::state::{ObjectId, State, records::volumes::Owner};
+use crate::state::{
+    ObjectId, State,
+    records::volumes::{Owner, VolumeRecord},
+};
 use proto::model::{
-    HostPattern, Mount, MountKind, ServiceSpec, Template, TemplateField, User, VolumeOptions, stack::stack_of,
+    HostPattern, Mount, MountKind, ServiceSpec, Template, TemplateField, User, VolumeOptions,
+    retired::is_retired, stack::stack_of,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -151,6 +155,20 @@ pub(crate) fn known_stacks(state: &State) -> impl Iterator<Item = &str> {
         .chain(of_sources)
         .chain(of_labels)
         .chain(of_volumes)
+}
+
+/// Returns whether a name is that of a stack with an object, a volume in use, a source or a user.
+pub(crate) fn is_known_stack(state: &State, name: &str) -> bool {
+    let is_own = |record: &&VolumeRecord| matches!(&record.owner, Owner::Stack(stack) if stack == name);
+    let retired = state.volumes().filter(is_own).filter(|record| is_retired(&record.name)).count();
+    known_stacks(state).filter(|stack| *stack == name).count() > retired
+}
+
+/// Returns whether a stack owns a volume, a retired copy or a snapshot.
+pub(crate) fn has_left_data(state: &State, name: &str) -> bool {
+    let mut owners =
+        state.volumes().map(|it| &it.owner).chain(state.backups().sets.values().map(|it| &it.owner));
+    owners.any(|owner| matches!(owner, Owner::Stack(stack) if stack == name))
 }
 
 /// Returns the name and options of a mount's named volume.

@@ -119,9 +119,15 @@ mod tests {
         };
         harness.apply(&Transaction::of(vec![sources::store(&harness.state, &spec.name, source)]));
         assert_eq!(of(&harness.state, &spec, None, &[]).len(), 1);
-        let edit =
-            sources::edit(&harness.state, None, &spec.name, &Default::default(), &["PASSWORD".to_owned()])
-                .unwrap();
+        let edit = sources::edit(
+            &harness.state,
+            None,
+            &spec.name,
+            &Default::default(),
+            &["PASSWORD".to_owned()],
+            &[],
+        )
+        .unwrap();
         harness.apply(&Transaction::of(vec![sources::store(&harness.state, &spec.name, edit.source)]));
         assert_eq!(of(&harness.state, &spec, None, &[]), [""; 0]);
     }

@@ -83,8 +83,9 @@ pub fn remove_with(
 
 /// Removes a stack's source with its credentials. Its variables stay unless `variables` is set: no command can read them back.
 pub fn remove_source(state: &State, stack: &Name, variables: bool) -> Option<Change> {
-    let Source { revision, variables: kept, untrusted_variables, .. } = state.source(stack)?.clone();
-    let source = Source { revision, variables: kept, untrusted_variables, ..Source::default() };
+    let Source { revision, variables: kept, untrusted_variables, env_files, .. } =
+        state.source(stack)?.clone();
+    let source = Source { revision, variables: kept, untrusted_variables, env_files, ..Source::default() };
     let source = (!variables && !source.variables.0.is_empty()).then(|| Box::new(source));
     Some(Change::SetSource { stack: stack.clone(), revision, source })
 }

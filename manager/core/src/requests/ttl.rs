@@ -92,6 +92,12 @@ pub fn expire(state: &State, stack: &Stack, now: Timestamp) -> Result<Option<Tra
     Ok(Some(removal))
 }
 
+/// Returns the removal of a stack before the end of its TTL, unless something blocks it.
+pub(crate) fn end(state: &State, stack: &Stack, now: Timestamp) -> Option<Transaction> {
+    let ttl = StackTtl { expires_at: now, ..stack.ttl.clone()? };
+    expire(state, &Stack { ttl: Some(ttl), ..stack.clone() }, now).ok()?
+}
+
 /// Lets an expired stack go without its remaining volumes, if the cleanup has timed out.
 pub fn abandon_cleanup(stack: &Stack, now: Timestamp) -> Option<Transaction> {
     (now.since(stack.ttl.as_ref()?.removed_at?) >= CLEANUP_TIMEOUT).then(|| {

@@ -1,21 +1,22 @@
 //! The effect of deployments and rollbacks on a source. It is committed with them, so the source always matches the stack.
 
-use super::{SourceError, open, runs, settings::change_variables, store};
+use super::{
+    SourceError, open, renderings, runs,
+    settings::{change_variables, check_ordinary},
+    store,
+};
 use crate::{
     authz::{self, Proof},
     releases::Started,
     requests::stack::{Action, StackObject},
-    state::{
-        Change, State,
-        records::{releases::Outcome, sources::Source},
-    },
+    state::{Change, State, records::sources::Source},
 };
 use proto::{
     model::{
         Name, Timestamp, User,
         variables::{STORED_BYTES_MAX, Variables},
     },
-    wire::StackText,
+    wire::{ApplyStackRequest, StackText},
 };
 
 /// Checks a deployment against its stack's source, and returns the change to that. `proof` is that of a user or a run.
@@ -24,9 +25,10 @@ pub fn deployed(
     proof: Option<Proof>,
     stack: &Name,
     started: &Started,
-    text: Option<&StackText>,
+    request: &ApplyStackRequest,
     now: Timestamp,
 ) -> Result<Option<Change>, SourceError> {
+    let text = request.text.as_ref();
     // Otherwise a run that was canceled after its authentication would count as a manual deployment.
     let user = proof.map(|proof| authz::find(state, proof).ok_or(SourceError::Revoked)).transpose()?;
     if text.is_some_and(|it| it.text.len() > STORED_BYTES_MAX) {
@@ -36,12 +38,17 @@ pub fn deployed(
         Some(Proof::Token(token)) => state.source_of_run(token),
         Some(Proof::Certificate(_)) | None => None,
     };
+    if let Some(source) = state.source(stack).filter(|_| run.is_none() && !request.dry_run) {
+        check_ordinary(stack, source)?;
+    }
     let source = match (run, text, state.source(stack)) {
         (Some((own, _)), ..) if own != stack => return Err(SourceError::OutOfScope(stack.clone())),
-        (Some((_, source)), ..) => by_run(state, stack, source.clone(), started, text)?,
+        (Some((_, source)), ..) => by_run(state, stack, source.clone(), started, request)?,
         (None, Some(text), _) => with_text(state, user, stack, text)?,
         (None, None, Some(source)) if started.release.is_some() => {
-            suspended(Source { text: None, ..source.clone() }, now)
+            // The next run has something to deploy, whatever the last one did.
+            let rendering = source.rendering.clone().filter(|it| it.is_rejected);
+            suspended(Source { text: None, replaced_text: None, rendering, ..source.clone() }, now)
         }
         (None, None, _) => return Ok(None),
     };
@@ -51,7 +58,7 @@ pub fn deployed(
 /// Suspends the source of a stack that a user rolls back, so that neither a run nor a new variable undoes that.
 pub fn rolled_back(state: &State, stack: &Name, started: &Started, now: Timestamp) -> Option<Change> {
     let source = state.source(stack).filter(|_| started.release.is_some())?;
-    store_if_changed(state, stack, suspended(source.clone(), now))
+    store_if_changed(state, stack, suspended(renderings::rejected(source.clone()), now))
 }
 
 fn store_if_changed(state: &State, stack: &Name, source: Source) -> Option<Change> {
@@ -63,15 +70,14 @@ fn by_run(
     stack: &Name,
     mut source: Source,
     started: &Started,
-    text: Option<&StackText>,
+    request: &ApplyStackRequest,
 ) -> Result<Source, SourceError> {
     // A new leader repeats an unfinished run, whose release may have failed meanwhile.
-    let releases = state.stack_named(stack).map_or(&[][..], |it| state.releases(it.id));
-    let own = source.running().and_then(|run| releases.iter().find(|it| Some(it.number) == run.release));
-    if let Some(release) = own
-        && let Some((_, Outcome::Failed(failure))) = &release.progress.end
-    {
-        return Err(SourceError::ReleaseFailed(stack.clone(), release.number, failure.service.clone()));
+    renderings::check_not_failed(state, stack, source.running().and_then(|run| run.release))?;
+    if source.preview.is_some() && source.rendering.is_none() && state.stack_named(stack).is_some() {
+        return Err(SourceError::Invalid(
+            "another stack has taken the name of this preview: rename the branch",
+        ));
     }
     let whole = &started.whole;
     if whole.state.stack(whole.stack).is_none_or(|it| it.spec.services.is_empty()) {
@@ -90,8 +96,10 @@ fn by_run(
     source.removed_variables.clear();
     if let Some(run) = repository.runs.last_mut() {
         run.release = started.release.or(run.release);
+        let sent = request.rendering.as_ref().filter(|_| state.has_previews());
+        source.rendering = sent.map(|sent| renderings::record(sent, &run.commit, run.release));
     }
-    Ok(Source { text: text.map(|it| it.text.clone()), ..source })
+    Ok(Source { text: request.text.as_ref().map(|it| it.text.clone()), ..source })
 }
 
 fn with_text(
@@ -113,7 +121,7 @@ fn with_text(
     );
     let unset =
         Vec::from_iter(source.variables.0.keys().filter(|name| !text.variables.contains_key(*name)).cloned());
-    change_variables(state, user, stack, &mut source, &set, &unset)?;
+    change_variables(state, user, stack, &mut source, &set, &unset, &[])?;
     source.removed_variables.clear();
     Ok(Source { text: Some(text.text.clone()), is_suspended: false, ..source })
 }

@@ -3,6 +3,9 @@
 //! | Module | Decides |
 //! | --- | --- |
 //! | `settings` | what following, syncing and a change of variables store |
+//! | `env_files` | which files a stack's variables came from |
+//! | [`renderings`] | whether a run has something to deploy |
+//! | [`previews`] | which branches have a preview |
 //! | `deployments` | what a deployment or rollback does to a source, and what a run may deploy |
 //! | [`schedule`] | when a repository is fetched |
 //! | [`runs`] | when a run starts and ends |
@@ -10,7 +13,10 @@
 //! | `view` | what a user sees |
 
 mod deployments;
+mod env_files;
 mod output;
+pub mod previews;
+pub mod renderings;
 pub mod runs;
 pub mod schedule;
 mod settings;
@@ -89,9 +95,31 @@ pub enum SourceError {
     )]
     FirstPrune(Name, String),
     #[error(
-        "release {1} of this commit has failed at service {2}, and is not repeated: push a fix, or run `shoal stack sync {0}`"
+        "release {1} of this version has failed at service {2}, and is not repeated: push a fix, or run `shoal stack sync {0}`"
     )]
     ReleaseFailed(Name, u64, Name),
+    #[error(
+        "a user has rolled this version back, so it is not deployed again: push a fix, or run `shoal stack sync {0}`"
+    )]
+    Rejected(Name),
+    #[error(
+        "stack {0} is the preview of a branch, and goes with it: push there, use another name, or run `shoal stack unfollow {0}` first"
+    )]
+    IsPreview(Name),
+    #[error("{0} creates previews, and is no stack: use another name, or pass --branches with the name {1}")]
+    IsTemplate(Name, Name),
+    #[error("the previews' settings would be stored as {0}, which is a stack: use another name")]
+    TemplateTaken(Name),
+    #[error("previews of {0} need access to all stacks that match `{0}-*`: ask an admin")]
+    PreviewsOutOfScope(Name),
+    #[error(
+        "no pattern matches the branches of {0}: add theirs, or pass --force to remove them with their volumes"
+    )]
+    DropsPreviews(String),
+    #[error(
+        "{0} has previews, which would go with it: to remove them with their data, run `shoal stack rm --volumes {0}`"
+    )]
+    HasPreviews(Name),
 }
 
 /// Returns a copy of a stack's source for a user to change; an empty one if there is none. A `user` of `None` is root.
@@ -103,7 +131,10 @@ pub fn open(state: &State, user: Option<&User>, stack: &Name) -> Result<Source, 
         return Err(SourceError::Removing(stack.clone()));
     }
     match state.source(stack) {
-        Some(source) => Ok(source.clone()),
+        Some(source) => {
+            source.template.iter().try_for_each(|it| previews::check_scope(user, &it.prefix))?;
+            Ok(source.clone())
+        }
         None if state.sources().len() >= SOURCES_MAX => Err(SourceError::TooMany),
         None => Ok(Source::default()),
     }

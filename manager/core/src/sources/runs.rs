@@ -48,9 +48,7 @@ pub fn awaits_images(state: &State, source: &Source, commit: &str) -> bool {
         // A run succeeds when its canaries await promotion, and they may be rejected.
         let has_passed = |number| release.is_some_and(|it| it.number == number && it.has_succeeded());
         let has_it = |run: &Run| {
-            run.commit.starts_with(commit)
-                && matches!(run.state, RunState::Succeeded(_))
-                && run.release.is_none_or(has_passed)
+            run.commit.starts_with(commit) && run.has_succeeded() && run.release.is_none_or(has_passed)
         };
         (&other.url.remote, &other.url.reference) == (&own.url.remote, &own.url.reference)
             && !other.runs.last().is_some_and(has_it)
@@ -131,6 +129,7 @@ pub fn finish(
     run.state = if exit_code == 0 { RunState::Succeeded(now) } else { RunState::Failed(now) };
     run.needs_confirmation = exit_code == i32::from(UNCONFIRMED_EXIT_CODE) && state.has_private_defaults();
     run.output = output;
+    source.replaced_text.take_if(|_| exit_code == 0);
     Some(source)
 }
 

@@ -1,6 +1,6 @@
 //! Users' changes to a source.
 
-use super::{SourceError, is_visible, open, runs};
+use super::{SourceError, env_files, is_visible, open, previews, runs, version};
 use crate::state::{
     State,
     records::sources::{Repository, RunRequest, Source, Trigger},
@@ -11,7 +11,7 @@ use proto::{
         git::{GitCredentials, GitUrl, GitUrlError, Transport},
         variables::Variables,
     },
-    wire::FollowStackRequest,
+    wire::{EnvFile, FollowStackRequest},
 };
 use std::collections::BTreeSet;
 
@@ -48,7 +48,25 @@ pub fn follow(
     check_active(state)?;
     let url: GitUrl = request.url.parse()?;
     check_lists(request)?;
-    change_variables(state, user, stack, &mut source, &Variables::from_iter(&request.variables), &[])?;
+    if !request.version.is_empty() && request.version != version(state, stack) {
+        return Err(SourceError::Changed(stack.clone()));
+    }
+    match &request.previews {
+        Some(options) => {
+            source.template = Some(previews::configure(state, user, stack, &source, request, options)?)
+        }
+        None => check_ordinary(stack, &source)?,
+    }
+    if source.repository.is_none() && source.text.is_some() {
+        if !state.has_previews() {
+            return Err(SourceError::Invalid(
+                "the stack's stored file can be kept only after a final upgrade: run `shoal swarm upgrade --finalize`",
+            ));
+        }
+        source.replaced_text = source.text.take();
+    }
+    let set = Variables::from_iter(&request.variables);
+    change_variables(state, user, stack, &mut source, &set, &[], &request.env_files)?;
     let run_user = chosen_user(state, user, stack, &request.user)?;
     let images_from = image_stack(state, user, stack, &request.images_from)?;
     if run_user.is_some() && !source.untrusted_variables.is_empty() {
@@ -85,15 +103,29 @@ pub fn follow(
     });
     let operator = source.operator.get_or_insert_with(|| operator(generated.operator, stack, now));
     operator.stacks = images_from.into_iter().chain([stack.clone()]).collect();
-    (source.text, source.is_suspended) = (None, false);
+    source.is_suspended = false;
     request_run(&mut source, Trigger::Follow, false);
     confirm_run(state, source, request.is_confirmed)
 }
 
-/// Ends following, and cancels a run. The variables stay.
+/// Rejects a preview or a template, whose stacks only the cluster deploys.
+pub(super) fn check_ordinary(stack: &Name, source: &Source) -> Result<(), SourceError> {
+    match (&source.preview, &source.template) {
+        (Some(_), _) => Err(SourceError::IsPreview(stack.clone())),
+        (_, Some(template)) => Err(SourceError::IsTemplate(stack.clone(), template.prefix.clone())),
+        (None, None) => Ok(()),
+    }
+}
+
+/// Ends following, and cancels a run. The variables stay, and a file that no run has replaced returns.
 pub fn unfollow(state: &State, user: Option<&User>, stack: &Name) -> Result<Source, SourceError> {
     open_followed(state, user, stack)?;
-    Ok(Source { repository: None, text: None, is_suspended: false, ..open_for_edit(state, user, stack)? })
+    previews::check_removal(state, user, stack, false)?;
+    let mut source = previews::with_inherited(state, open_for_edit(state, user, stack)?);
+    source.text = source.replaced_text.take();
+    // A run that failed later may have changed the stack.
+    source.is_suspended = source.rendering.take().is_some() && source.text.is_some();
+    Ok(Source { repository: None, template: None, preview: None, ..source })
 }
 
 /// Requests a run, and resumes a suspended source.
@@ -144,10 +176,11 @@ pub fn edit(
     stack: &Name,
     set: &Variables,
     unset: &[String],
+    files: &[EnvFile],
 ) -> Result<Edit, SourceError> {
     let mut source = open_for_edit(state, user, stack)?;
     let old = source.variables.clone();
-    change_variables(state, user, stack, &mut source, set, unset)?;
+    change_variables(state, user, stack, &mut source, set, unset, files)?;
     let line = |name: &String| {
         let sign = match (old.0.get(name), source.variables.0.get(name)) {
             (before, after) if before == after => return None,
@@ -219,6 +252,9 @@ fn check_active(state: &State) -> Result<(), SourceError> {
 /// Merges a request with a pending one. The failure is cleared, so that the client sees the outcome of a new fetch.
 fn request_run(source: &mut Source, trigger: Trigger, overwrites_project_files: bool) {
     let Some(repository) = &mut source.repository else { return };
+    if let Some(template) = source.template.as_mut().filter(|_| trigger != Trigger::Sync) {
+        template.generation += 1;
+    }
     let request = repository.request.get_or_insert(RunRequest::new(trigger));
     // This change was not part of the question.
     request.confirms_previous = false;
@@ -250,6 +286,7 @@ pub(super) fn change_variables(
     source: &mut Source,
     set: &Variables,
     unset: &[String],
+    files: &[EnvFile],
 ) -> Result<(), SourceError> {
     if let Some(name) = unset.iter().find(|name| !source.variables.0.contains_key(*name)) {
         return Err(SourceError::NoVariable(stack.clone(), name.chars().take(80).collect()));
@@ -257,6 +294,9 @@ pub(super) fn change_variables(
     source.variables.0.retain(|name, _| !unset.contains(name));
     source.variables.0.extend(set.0.clone());
     source.variables.check()?;
+    if state.has_previews() {
+        env_files::change(source, set, unset, files)?;
+    }
     if state.has_private_defaults() {
         source.untrusted_variables.retain(|name| !unset.contains(name) && !set.0.contains_key(name));
         source.untrusted_variables.extend(set.0.keys().filter(|_| !is_admin(user)).cloned());
@@ -371,7 +411,7 @@ fn chosen_user(
     }
 }
 
-fn operator(id: PersonId, stack: &Name, now: Timestamp) -> User {
+pub(super) fn operator(id: PersonId, stack: &Name, now: Timestamp) -> User {
     User {
         id,
         name: OPERATOR.parse().expect("the name is valid"),

@@ -3,16 +3,18 @@
 use super::{
     is_visible,
     output::{cause, last_lines},
+    previews,
 };
 use crate::state::{
     State,
-    records::sources::{Repository, Run, RunState, Source, Trigger},
+    records::sources::{Preview, Repository, Run, RunState, Source, Template, Trigger},
 };
 use proto::{
-    model::{Name, User, UserRole},
+    model::{Name, RouteTls, Timestamp, User, UserRole, stack::stack_of},
     wire::{self, stack_run},
 };
 use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
 
 /// Returns a source with its text, and with its runs from `first_run` on.
 pub fn view(
@@ -21,8 +23,9 @@ pub fn view(
     stack: &Name,
     source: &Source,
     first_run: u64,
+    now: Timestamp,
 ) -> wire::StackSource {
-    let mut view = summary(state, user, stack, source);
+    let mut view = summary(state, user, stack, source, now);
     let is_operator = is_operator(user);
     if is_operator {
         view.text = source.text.clone().unwrap_or_default();
@@ -35,12 +38,12 @@ pub fn view(
 }
 
 /// Returns the sources of a user's stacks, each with its last run. Variables alone, such as those of a removed stack, are no source.
-pub fn list(state: &State, user: Option<&User>) -> Vec<wire::StackSource> {
+pub fn list(state: &State, user: Option<&User>, now: Timestamp) -> Vec<wire::StackSource> {
     let visible = state.sources().iter().filter(|(stack, it)| {
         is_visible(user, stack)
             && (it.repository.is_some() || it.text.is_some() || state.stack_named(stack).is_some())
     });
-    visible.map(|(stack, source)| summary(state, user, stack, source)).collect()
+    visible.map(|(stack, source)| summary(state, user, stack, source, now)).collect()
 }
 
 /// Returns a value that changes with a stack's source and with each of its releases.
@@ -62,15 +65,59 @@ fn is_operator(user: Option<&User>) -> bool {
     user.is_none_or(|user| user.level >= UserRole::Operator)
 }
 
-fn summary(state: &State, user: Option<&User>, stack: &Name, source: &Source) -> wire::StackSource {
+fn summary(
+    state: &State,
+    user: Option<&User>,
+    stack: &Name,
+    source: &Source,
+    now: Timestamp,
+) -> wire::StackSource {
+    let is_rejected = source.rendering.as_ref().is_some_and(|it| it.is_rejected);
+    let git = source.repository.as_ref().map(|repository| of_repository(state, user, stack, repository));
     wire::StackSource {
         stack: stack.to_string(),
         version: version(state, stack),
         variables: source.variables.0.keys().cloned().collect(),
+        env_files: source.env_files.iter().filter(|_| is_operator(user)).map(|it| it.path.clone()).collect(),
         has_text: source.text.is_some(),
         text: String::new(),
         is_suspended: source.is_suspended,
-        git: source.repository.as_ref().map(|repository| of_repository(state, user, stack, repository)),
+        git: git.map(|git| wire::GitSource { is_rejected, ..git }),
+        template: source.template.as_ref().map(|template| of_template(state, user, stack, template, now)),
+        preview: source.preview.as_ref().map(|preview| of_preview(state, stack, preview)),
+    }
+}
+
+fn of_template(
+    state: &State,
+    user: Option<&User>,
+    stack: &Name,
+    template: &Template,
+    now: Timestamp,
+) -> wire::PreviewTemplate {
+    let Template { prefix, patterns, max, ttl_ms, .. } = template;
+    let visible = previews::of(state, stack).into_iter().filter(|(name, ..)| is_visible(user, name));
+    wire::PreviewTemplate {
+        prefix: prefix.to_string(),
+        options: Some(wire::PreviewOptions { branches: patterns.clone(), max: *max, ttl_ms: *ttl_ms }),
+        previews: visible.map(|(name, source, _)| summary(state, user, name, source, now)).collect(),
+        waiting: previews::waiting(template, now).into_iter().cloned().collect(),
+    }
+}
+
+fn of_preview(state: &State, stack: &Name, preview: &Preview) -> wire::Preview {
+    let (mut urls, mut ports) = (BTreeSet::new(), BTreeSet::new());
+    for service in state.services().filter(|it| stack_of(&it.spec.labels) == Some(stack.as_str())) {
+        for route in &service.spec.routes {
+            let scheme = if route.tls == RouteTls::Off { "http" } else { "https" };
+            urls.insert(format!("{scheme}://{}", route.host.as_str()));
+        }
+        ports.extend(service.chosen_ports.values().map(|port| format!(":{port}")));
+    }
+    wire::Preview {
+        template: preview.template.to_string(),
+        branch: preview.branch.clone(),
+        addresses: urls.into_iter().chain(ports).collect(),
     }
 }
 
@@ -98,6 +145,7 @@ fn of_repository(
         failing_since: failure.map_or(0, |it| it.since.0),
         requested_run: repository.request.map_or(0, |_| last.map_or(0, |run| run.number) + 1),
         runs: last.map(|run| of_run(state, stack, run, false)).into_iter().collect(),
+        is_rejected: false,
     }
 }
 

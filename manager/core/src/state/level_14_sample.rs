@@ -140,14 +140,12 @@ pub(super) fn source() -> Source {
         expiry: None,
     };
     Source {
-        untrusted_variables: Default::default(),
-        removed_variables: Default::default(),
-        revision: 0,
         variables: Variables::from_iter([("TAG", "1")]),
         text: Some("services: {}".into()),
         repository: Some(repository),
         is_suspended: true,
         operator: Some(operator),
+        ..Source::default()
     }
 }
 

@@ -1,14 +1,17 @@
 //! Sample data for feature level 15, for the golden state.
 
 use crate::{
-    state::{Change, State, records::sources::Source},
+    state::{
+        Change, State,
+        records::sources::{Branch, Preview, Rendering, Source, Template},
+    },
     testing::TestHarness,
 };
 use proto::model::{
     HealthStatus, Name, NodeId, Service, ServiceId, Stack, TaskState, TaskStatus, Timestamp,
     reboots::{HostStatus, Reboot, RebootRound},
     rollout::CanaryStep,
-    variables::VariableUse,
+    variables::{EnvFile, VariableUse, Variables},
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -25,7 +28,7 @@ fn variables() -> VariableUse {
 }
 
 fn source() -> Source {
-    let variables = [("A", "1")].into_iter().collect();
+    let variables = Variables::from_iter([("A", "1")]);
     let mut repository = super::level_14_sample::source().repository;
     if let Some(it) = &mut repository {
         (it.webhook, it.user) = ("other".into(), None);
@@ -34,8 +37,38 @@ fn source() -> Source {
         it.runs[0].request.confirms_previous = true;
         (it.runs[0].request.is_confirmed, it.runs[1].needs_confirmation) = (true, true);
     }
+    let rendering = Rendering {
+        digest: "1a".into(),
+        files_digest: "2b".into(),
+        images: [("shop_web".into(), "app:1".into())].into(),
+        commit: "3c".into(),
+        release: Some(2),
+        is_rejected: true,
+    };
+    let template = Template {
+        prefix: name("shop"),
+        patterns: vec!["feature/*".into()],
+        max: 3,
+        ttl_ms: 15,
+        is_confirmed: true,
+        generation: 2,
+        names: [name("shop-fix")].into(),
+        branches: [("feature/a".into(), Branch { commit: "4d".into(), waits_since: Some(Timestamp(15)) })]
+            .into(),
+    };
+    let preview = Preview {
+        template: name("blog-previews"),
+        branch: "fix".into(),
+        generation: 1,
+        created_at: Timestamp(15),
+    };
     Source {
         repository,
+        env_files: vec![EnvFile { path: "db.env".into(), variables: variables.clone() }],
+        replaced_text: Some("services: {}".into()),
+        rendering: Some(rendering),
+        template: Some(template),
+        preview: Some(preview),
         variables,
         untrusted_variables: names("A"),
         removed_variables: names("B"),

@@ -57,6 +57,11 @@ impl State {
         self.has_level(SINGLE_COPY_LEVEL)
     }
 
+    /// Returns whether the cluster's feature level has previews, and the other records of sources that came with them.
+    pub(crate) fn has_previews(&self) -> bool {
+        self.has_level(SINGLE_COPY_LEVEL)
+    }
+
     /// Returns whether the cluster's feature level has the measured memory of services.
     pub(crate) fn has_measured_memory(&self) -> bool {
         self.has_level(SINGLE_COPY_LEVEL)

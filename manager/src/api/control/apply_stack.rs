@@ -22,7 +22,10 @@ use manager_core::{
     releases::{Deployment, Started, deploy},
     replication::declare_policies as declare_replication,
     requests::{stack::NewIds, ttl},
-    sources,
+    sources::{
+        self,
+        renderings::{self, Repetition},
+    },
     state::{
         State, Transaction,
         records::{
@@ -94,6 +97,9 @@ impl ControlService {
         if request.rest.dry_run && !request.rest.replaced_containers.is_empty() {
             omit_project_networks(&self.state().await?, &mut request);
         }
+        if self.is_unchanged(&request).await? {
+            return Ok(ApplyStackResponse { is_unchanged: true, ..Default::default() });
+        }
         let unprobed = self.refresh_storage(&request).await?;
         let mut checks = NodeChecks::default();
         // The plan is made again whenever the state may have changed.
@@ -114,6 +120,41 @@ impl ControlService {
             if let Some(response) = self.commit_plan(plan).await? {
                 return Ok(response);
             }
+        }
+    }
+
+    /// Returns whether a run repeats the last one. It then only restarts the stack's TTL.
+    async fn is_unchanged(&self, request: &StackRequest) -> Result<bool, Status> {
+        let Some(sent) = request.rest.rendering.as_ref().filter(|_| !request.rest.dry_run) else {
+            return Ok(false);
+        };
+        loop {
+            let state = self.state().await?;
+            let Some(Repetition { stack: name, mut transaction, outcome }) =
+                renderings::repetition(&state, request.proof, sent)
+            else {
+                return Ok(false);
+            };
+            let Some(stack) = state.stack_named(&name).filter(|it| !it.removing) else { return Ok(false) };
+            if let Some(present) = &stack.ttl {
+                let ttl_ms = sources::previews::ttl_ms(&state, &name).unwrap_or(present.duration_ms);
+                ttl::renew(
+                    &state,
+                    stack,
+                    &mut transaction,
+                    Some(ttl_ms),
+                    &request.rest.external_volumes,
+                    self.clock.now(),
+                )
+                .map_err(|error| Status::failed_precondition(error.to_string()))?;
+            }
+            if !transaction.changes.is_empty() {
+                match self.store.propose(transaction).await {
+                    Err(ProposeError::Refused(refusal)) if came_first(&refusal) => continue,
+                    proposed => drop(proposed.map_err(of_propose)?),
+                }
+            }
+            return outcome.map(|()| true).map_err(of_source);
         }
     }
 
@@ -233,9 +274,8 @@ impl ControlService {
     /// Adds the stack's source, its TTL, its project paths and its volumes' policies to the transaction.
     fn add_records(&self, plan: &mut Plan, request: &StackRequest) -> Result<(), Status> {
         let (state, stack, rest) = (&plan.before, &plan.stack, &request.rest);
-        let source =
-            sources::deployed(state, request.proof, stack, &plan.started, rest.text.as_ref(), Clock::wall())
-                .map_err(of_source)?;
+        let source = sources::deployed(state, request.proof, stack, &plan.started, rest, Clock::wall())
+            .map_err(of_source)?;
         let Started { whole, transaction, .. } = &mut plan.started;
         if source.is_some() && transaction.changes.is_empty() {
             let objects = vec![format!("the source of stack {stack}")];
@@ -243,7 +283,8 @@ impl ControlService {
         }
         transaction.changes.extend(source);
         if let Some(stack) = whole.state.stack(whole.stack) {
-            ttl::renew(state, stack, transaction, rest.ttl_ms, &rest.external_volumes, self.clock.now())
+            let ttl_ms = sources::previews::ttl_ms(state, &stack.spec.name).or(rest.ttl_ms);
+            ttl::renew(state, stack, transaction, ttl_ms, &rest.external_volumes, self.clock.now())
                 .map_err(|error| Status::failed_precondition(error.to_string()))?;
         }
         let paths = rest

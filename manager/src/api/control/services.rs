@@ -4,7 +4,7 @@ use super::{ControlService, addresses, image_access::requested_image, payload_us
 use crate::{
     clock::new_id,
     consensus::store::ProposeError,
-    rpc::status::{of_find, of_problems, of_propose, of_service},
+    rpc::status::{of_find, of_problems, of_propose, of_service, of_stack_denial},
 };
 use manager_core::{
     authz::{RequestedImage, note_volumes, set_scope},
@@ -14,6 +14,7 @@ use manager_core::{
         data, job, registry_login, safe_rollback,
         service::{self, Control},
     },
+    sources::renderings,
     state::{
         ObjectId, Refusal, State, Transaction, changed_fields, derived::claims::has_data, invariants::ports,
     },
@@ -170,6 +171,7 @@ impl ControlService {
             version,
             force,
             includes_restarts,
+            dry_run,
         } = request.into_inner();
         self.refresh_unwritten(None).await?;
         let roll_back = |state: &State, found: &Service| {
@@ -182,16 +184,38 @@ impl ControlService {
                 revision => Some(revision),
             };
             let back = GoBack { to, with_replicas };
-            let transaction = service::rollback(state, found, back, self.clock.now()).map_err(of_service)?;
+            let mut transaction =
+                service::rollback(state, found, back, self.clock.now()).map_err(of_service)?;
+            transaction.changes.extend(renderings::rejection(state, found, &transaction));
             if !force {
                 safe_rollback::check_volumes(state, &transaction)
                     .map_err(|error| Status::failed_precondition(error.to_string()))?;
             }
             self.check_route_secrets(state, &transaction).map(|()| transaction)
         };
+        if dry_run {
+            return self.preview_change(&name, roll_back).await;
+        }
         let id = self.change_service(&name, roll_back).await?;
         info!(service = %id, "service rolled back");
         self.answer(id)
+    }
+
+    /// Authorizes a change, and returns the service as it would be.
+    async fn preview_change(
+        &self,
+        name: &str,
+        change: impl Fn(&State, &Service) -> Result<Transaction, Status>,
+    ) -> Result<wire::Service, Status> {
+        let mut state = self.state().await?;
+        let found = find::service(&state, name).map_err(of_find)?;
+        let (id, transaction) = (found.id, change(&state, found)?);
+        if let Some(author) = self.store.author() {
+            author.sign(&state, vec![transaction.clone()]).map_err(of_stack_denial)?;
+        }
+        state.apply(&transaction).map_err(|refusal| of_propose(ProposeError::Refused(refusal)))?;
+        let service = state.service(id).ok_or_else(|| Status::not_found("the change removes the service"))?;
+        Ok(counted(&state, service, present_service(service)))
     }
 
     pub(super) async fn control_rollout(
@@ -209,7 +233,12 @@ impl ControlService {
             }
         };
         let change = |state: &State, found: &Service| {
-            service::control(state, found, control, self.clock.now()).map_err(of_service)
+            let mut transaction =
+                service::control(state, found, control, self.clock.now()).map_err(of_service)?;
+            if control == Control::Cancel {
+                transaction.changes.extend(renderings::rejection(state, found, &transaction));
+            }
+            Ok(transaction)
         };
         let id = self.change_service(&request.service, change).await?;
         info!(service = %id, ?control, "rollout changed");

@@ -52,6 +52,10 @@ impl ControlService {
             let state = self.state().await?;
             // A source's name takes precedence over the prefix of another stack's ID.
             if let Some(removal) = self.source_removal(&state, &name, variables) {
+                if let Ok(name) = name.parse() {
+                    sources::previews::check_removal(&state, self.person(), &name, variables)
+                        .map_err(crate::rpc::status::of_source)?;
+                }
                 match self.store.propose(removal).await {
                     Err(ProposeError::Refused(refusal)) if came_first(&refusal) => continue,
                     outcome => return outcome.map(|_| RemoveStackResponse::default()).map_err(of_propose),
@@ -203,6 +207,7 @@ pub(super) fn answer(
             [unprobed, manager_core::volumes::warnings(&whole.state, names), tools.collect()].concat(),
         ),
         changes,
+        is_unchanged: false,
         services: found.map(|service| services::view(state, service)).collect(),
     })
 }

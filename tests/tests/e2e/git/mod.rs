@@ -3,6 +3,8 @@
 mod images_from;
 mod layouts;
 mod paths;
+mod previews;
+mod repeats;
 pub(crate) mod working_copy;
 
 use crate::{

@@ -1,7 +1,7 @@
 //! Polls and checks out a repository that a stack follows. Runs in the helper.
 
 use super::{
-    HOME, git,
+    DOWNLOAD, HOME, git,
     request::{GitRequest, is_hex},
     unavailable,
 };
@@ -9,6 +9,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::model::git::{GitCredentials, GitUrl, Transport};
 use serde::{Deserialize, Serialize};
 use std::{
+    collections::BTreeMap,
     fs::{self, Permissions},
     io,
     os::unix::fs::PermissionsExt,
@@ -17,6 +18,7 @@ use std::{
 
 /// The most bytes that a checkout may take on the leader's disk.
 const MAX_BYTES: u64 = 2 << 30;
+const LISTING_BYTES_MAX: usize = 16 << 20;
 const SUBJECT_CHARS_MAX: usize = 100;
 /// Most forges accept a token with any user name.
 const DEFAULT_USER: &str = "git";
@@ -35,6 +37,15 @@ pub struct Head {
     pub rejection: Option<String>,
     /// After a checkout, why some of its paths are unreadable.
     pub notes: Vec<String>,
+    /// The pinned host keys, including new ones.
+    pub known_hosts: String,
+}
+
+/// The branches of a repository.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Branches {
+    /// The commit of each, by its name.
+    pub heads: BTreeMap<String, String>,
     /// The pinned host keys, including new ones.
     pub known_hosts: String,
 }
@@ -63,8 +74,36 @@ pub(super) fn fetch(
         Some(destination) => check_out(&request, destination)?,
         None => Head { commit: poll(&request)?, ..Head::default() },
     };
-    head.known_hosts = fs::read_to_string(Path::new(HOME).join("known_hosts")).unwrap_or_default();
+    head.known_hosts = known_hosts();
     Ok(head)
+}
+
+/// Stores the [`Branches`] of a URL in a directory, because they can exceed the limit of the helper's output.
+pub(super) fn list_branches(
+    url: &GitUrl,
+    credentials: &GitCredentials,
+    destination: &Path,
+) -> Result<(), String> {
+    let request = request(url, credentials);
+    let configured = configure(url, credentials).and_then(|()| git::configure(&request));
+    configured.map_err(|error| format!("cannot store the credentials: {error}"))?;
+    let listed = git::run(Path::new(HOME), "git", &["ls-remote", "--heads", "--", &request.remote])?;
+    if listed.len() > LISTING_BYTES_MAX {
+        return Err(format!(
+            "the list of branches exceeds the limit of {} MiB: delete old ones",
+            LISTING_BYTES_MAX >> 20
+        ));
+    }
+    let heads = listed.lines().filter_map(|line| line.split_once("\trefs/heads/"));
+    let heads = heads.filter(|(commit, _)| commit.len() <= 64 && is_hex(commit));
+    let heads = heads.map(|(commit, name)| (name.to_owned(), commit.to_owned())).collect();
+    let json = serde_json::to_vec(&Branches { heads, known_hosts: known_hosts() })
+        .map_err(|error| error.to_string())?;
+    fs::write(destination.join(DOWNLOAD), json).map_err(|error| format!("cannot store the branches: {error}"))
+}
+
+fn known_hosts() -> String {
+    fs::read_to_string(Path::new(HOME).join("known_hosts")).unwrap_or_default()
 }
 
 fn request(url: &GitUrl, credentials: &GitCredentials) -> GitRequest {

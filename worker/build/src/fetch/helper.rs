@@ -33,6 +33,7 @@ fn fetch() -> Result<(), String> {
             };
             git::check_out(&request, destination, MAX_BYTES, complete).map(drop)
         }
+        Request::Branches { url, credentials } => follow::list_branches(&url, &credentials, destination),
         Request::Follow { url, credentials, checks_out } => {
             let head = follow::fetch(&url, &credentials, checks_out.then_some(destination))?;
             serde_json::to_string(&head).map(|json| println!("{json}")).map_err(|error| error.to_string())

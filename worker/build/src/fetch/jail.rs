@@ -5,7 +5,7 @@
 
 use super::{Fetcher, HOME, NOBODY, PROGRAM, REQUEST, follow::list_files, node_mounts};
 use nix::unistd::{Gid, Uid, chroot, setgid, setgroups, setuid};
-use proto::model::variables::Variables;
+use proto::model::variables::{EnvFile, Variables};
 use serde::{Deserialize, Serialize};
 use std::{
     env, fs, io,
@@ -33,6 +33,10 @@ pub struct JailCommand {
     pub commit: String,
     /// The stack's variables. They are not in the environment, where they could configure the process.
     pub variables: Variables,
+    /// The files that they were stored from.
+    pub env_files: Vec<EnvFile>,
+    /// Whether the stack is the preview of a branch.
+    pub is_preview: bool,
 }
 
 impl Fetcher {

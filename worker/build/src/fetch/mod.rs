@@ -13,7 +13,7 @@ mod request;
 mod submodules;
 mod unavailable;
 
-pub use follow::Head;
+pub use follow::{Branches, Head};
 pub use helper::main as helper_main;
 
 use nix::sys::stat::Mode;
@@ -142,6 +142,20 @@ impl Fetcher {
         let request = Request::Follow { url: url.clone(), credentials: credentials.clone(), checks_out };
         let result = self.run(&url.remote, &request, directory).await?;
         serde_json::from_str(&result).map_err(|error| failed(&url.remote, format!("invalid result: {error}")))
+    }
+
+    /// Lists the branches of a followed repository. The helper uses the empty directory.
+    pub async fn branches(
+        &self,
+        url: &GitUrl,
+        credentials: &GitCredentials,
+        directory: &Path,
+    ) -> Result<Branches, FetchError> {
+        let request = Request::Branches { url: url.clone(), credentials: credentials.clone() };
+        self.run(&url.remote, &request, directory).await?;
+        let json =
+            tokio::fs::read(directory.join(DOWNLOAD)).await.map_err(|error| failed(&url.remote, error))?;
+        serde_json::from_slice(&json).map_err(|error| failed(&url.remote, format!("invalid result: {error}")))
     }
 
     /// Runs the helper, and returns its standard output.

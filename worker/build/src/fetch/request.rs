@@ -23,6 +23,11 @@ pub(super) enum Request {
         credentials: GitCredentials,
         checks_out: bool,
     },
+    /// All branches of such a repository.
+    Branches {
+        url: GitUrl,
+        credentials: GitCredentials,
+    },
 }
 
 /// A checkout.

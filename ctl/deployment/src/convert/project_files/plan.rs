@@ -283,6 +283,22 @@ impl Planner<'_> {
         let is_missing = mount.local == Local::Missing && !survey.data_paths().contains(mount.path.as_str());
         let nowhere = || "does not exist: create it, or correct the path".to_owned();
         let is_delivered = !survey.nodes_with_data(source).is_empty();
+        let is_absent = match location {
+            Location::Sent => is_missing,
+            // It would be created as a directory.
+            Location::Volume(root) => {
+                *root == mount.path.value
+                    && mount.local == Local::Missing
+                    && is_new
+                    && !is_delivered
+                    && is_named_like_a_file(&mount.mount)
+            }
+            Location::Bind(_) => false,
+        };
+        if is_absent && survey.deployer != Deployer::Client {
+            let remedy = "commit it (a directory needs a file such as .gitkeep), or pass its content as a variable or a secret";
+            return self.plan.fail(&mount.path, &format!("is not in the repository: {remedy}"));
+        }
         let warning = match location {
             Location::Bind(_) if is_delivered => return,
             Location::Bind(_) if survey.deployer != Deployer::Client && *source != mount.mount.source && survey.has_tracked(&mount.path) => {
@@ -325,6 +341,13 @@ impl Planner<'_> {
     pub(super) fn warn(&self, at: &At<String>, predicate: &str) {
         self.plan.report.warn(&at.place, &at.path, format!("{} {predicate}", at.value));
     }
+}
+
+/// Returns whether the source and the target of a mount have the extension of a configuration file.
+fn is_named_like_a_file(mount: &Mount) -> bool {
+    const EXTENSIONS: [&str; 9] =
+        [".env", ".conf", ".cnf", ".cfg", ".ini", ".json", ".toml", ".yaml", ".yml"];
+    [&mount.source, &mount.target].iter().all(|path| EXTENSIONS.iter().any(|it| path.ends_with(it)))
 }
 
 /// Returns the paths below `parent` that have a location of their own, relative to it.

@@ -456,3 +456,20 @@ fn a_run_sends_read_only_paths_from_anywhere_in_its_checkout() {
     assert_eq!(kinds("'../../site:/a', '../../..:/b:ro'"), ["bind", "bind"]);
     assert_eq!(kinds("'..:/a:ro', './data:/b'"), ["bind", "./data"]);
 }
+
+#[test]
+fn a_run_fails_for_a_mounted_file_that_the_repository_lacks() {
+    let fails = |volume: &str| {
+        let mut fixture = Fixture { deployer: Deployer::Run, ..Fixture::in_git() };
+        let errors = fixture.deploy(&format!("volumes: ['{volume}']")).1.report.errors();
+        errors.iter().any(|it| it.to_string().contains("is not in the repository"))
+    };
+    let volumes = [
+        "./gone:/gone:ro",
+        "./.env:/app/.env",
+        "./app.yml:/etc/app.yaml",
+        "./uploads:/uploads",
+        "./conf.d:/conf.d",
+    ];
+    assert_eq!(volumes.map(fails), [true, true, true, false, false]);
+}

@@ -8,7 +8,7 @@ use crate::{
     actions::{Action, Kind},
     api::Api,
     load::Load,
-    objects::{is_edge, is_job, service_name, service_stack},
+    objects::{is_autoscaled, is_edge, is_job, service_name, service_stack},
     page::{Page, ServiceTab},
     ui::{self, Context, format::shell_word, status},
 };
@@ -50,7 +50,9 @@ fn buttons(cx: &Context, service: &Service) -> Html {
         _ => None,
     };
     let scale = match service.spec.as_ref().and_then(|spec| spec.mode) {
-        Some(Mode::Replicated(mode)) => Some(Action { replicas: Some(mode.replicas), ..action(Kind::Scale) }),
+        Some(Mode::Replicated(mode)) if !is_autoscaled(service) => {
+            Some(Action { replicas: Some(mode.replicas), ..action(Kind::Scale) })
+        }
         _ => None,
     };
     let actions = [

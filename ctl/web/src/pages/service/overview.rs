@@ -3,7 +3,7 @@
 use crate::{
     api::Api,
     load::Load,
-    objects::{image, service_name, service_stack},
+    objects::{image, is_autoscaled, service_name, service_stack},
     pages::{charts, jobs, routes, services, tasks},
     ui::{self, Context, Tone, format::sentence, incident, status},
 };
@@ -34,7 +34,7 @@ pub async fn load(api: &Api, cx: &Context, service: &Service, load: &Load) -> Re
         }
         (facts(cx, service))
         (charts::section(cx, load, Kind::Service, !listed.routes.is_empty()))
-        (tasks::section(cx, &tasks.tasks, &nodes.nodes, &explain))
+        (tasks::section(cx, Some(service), &tasks.tasks, &nodes.nodes, &explain))
         (jobs::runs(cx, service))
         (routes::section(&listed.routes))
         @if let Some(spec) = &service.spec { (ui::labels(&spec.labels)) }
@@ -56,7 +56,7 @@ fn rollout(cx: &Context, rollout: &RolloutStatus) -> Html {
 
 fn facts(cx: &Context, service: &Service) -> Html {
     let spec = service.spec.as_ref();
-    let autoscaled = if service.autoscaling.is_some() { ", autoscaled" } else { "" };
+    let autoscaled = if is_autoscaled(service) { ", autoscaled" } else { "" };
     ui::facts(&[
         ("Tasks", services::task_meter(service)),
         ("Image", ui::code(image(spec))),

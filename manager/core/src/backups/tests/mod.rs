@@ -65,7 +65,7 @@ fn restore_on(node: &str) -> Kind {
 }
 
 fn request_for(kind: Kind) -> wire::StartVolumeOperationRequest {
-    wire::StartVolumeOperationRequest { volume: DATA.into(), node: String::new(), kind: Some(kind) }
+    wire::StartVolumeOperationRequest { volume: DATA.into(), kind: Some(kind), ..Default::default() }
 }
 
 impl Cluster {

@@ -41,7 +41,7 @@ fn snapshots(planned: &Planned) -> Vec<(&str, &str)> {
 impl Cluster {
     fn plan(&mut self, user: Option<&User>, stack: &str, kind: StackKind) -> Result<Planned, BackupError> {
         let request =
-            wire::StartStackOperationRequest { stack: stack.into(), kind: Some(kind), is_partial: false };
+            wire::StartStackOperationRequest { stack: stack.into(), kind: Some(kind), ..Default::default() };
         start_for_stack(&self.harness.state, user, &request, self.harness.now, &mut self.ids)
     }
 

@@ -16,7 +16,7 @@ use proto::{
 impl Cluster {
     fn start(&mut self, kind: Kind) -> OperationId {
         let request =
-            StartVolumeOperationRequest { volume: DATA.into(), node: String::new(), kind: Some(kind) };
+            StartVolumeOperationRequest { volume: DATA.into(), kind: Some(kind), ..Default::default() };
         let planned =
             backups::start(&self.harness.state, None, &request, self.harness.now, &mut self.ids).unwrap();
         self.harness.apply(&planned.transaction);

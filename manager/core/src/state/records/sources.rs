@@ -3,7 +3,7 @@
 use proto::model::{
     Name, Timestamp, TokenDigest, User,
     git::{GitCredentials, GitUrl},
-    variables::Variables,
+    variables::{EnvFile, Variables},
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -35,6 +35,81 @@ pub struct Source {
     /// The variables that a user has removed since the last deployment from the source.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub removed_variables: BTreeSet<String>,
+    /// The files that variables were stored from, the oldest first. Needs feature level 15, like the following fields.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub env_files: Vec<EnvFile>,
+    /// The Compose file from before the stack followed a repository, until a run has succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_text: Option<String>,
+    /// What a run has last deployed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rendering: Option<Rendering>,
+    /// Set if it creates previews, instead of a stack of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<Template>,
+    /// Set if a template has created it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preview: Option<Preview>,
+}
+
+/// The identity of what a run has deployed. The first three fields are those of [`proto::wire::Rendering`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rendering {
+    /// The digest of everything.
+    pub digest: String,
+    /// The digest of what does not depend on variables.
+    pub files_digest: String,
+    /// The images that the files name, by service.
+    pub images: BTreeMap<String, String>,
+    /// The last commit that had it.
+    pub commit: String,
+    /// The release that the run has started.
+    pub release: Option<u64>,
+    /// Whether a user has rolled it back.
+    pub is_rejected: bool,
+}
+
+/// The settings of a repository's previews, and its branches.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Template {
+    /// The start of the previews' names, without the `-`.
+    pub prefix: Name,
+    /// The patterns of the branches.
+    pub patterns: Vec<String>,
+    /// The most previews at a time.
+    pub max: u32,
+    /// How long a preview lives after its last run.
+    pub ttl_ms: u64,
+    /// `--yes`, for all runs.
+    pub is_confirmed: bool,
+    /// Counts the changes of settings and variables.
+    pub generation: u64,
+    /// The matching branches of the last successful listing.
+    pub branches: BTreeMap<String, Branch>,
+    /// The names of its previews, while they exist or have left data.
+    pub names: BTreeSet<Name>,
+}
+
+/// A branch that matches a template.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Branch {
+    /// Its head.
+    pub commit: String,
+    /// When the head was first listed, unless it has had a preview.
+    pub waits_since: Option<Timestamp>,
+}
+
+/// The origin of a preview.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Preview {
+    /// The name of the template's source.
+    pub template: Name,
+    /// Its branch.
+    pub branch: String,
+    /// The [`Template::generation`] whose settings it has.
+    pub generation: u64,
+    /// When it was created.
+    pub created_at: Timestamp,
 }
 
 /// A followed repository.
@@ -158,6 +233,13 @@ pub struct RunOutput {
     pub offset: u64,
     /// The lines.
     pub text: String,
+}
+
+impl Run {
+    /// Returns whether it has ended with success.
+    pub fn has_succeeded(&self) -> bool {
+        matches!(self.state, RunState::Succeeded(_))
+    }
 }
 
 impl Source {

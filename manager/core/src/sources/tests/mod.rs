@@ -1,3 +1,6 @@
+mod of_previews;
+mod of_renderings;
+
 use super::*;
 use crate::{
     authz::{self, Proof},
@@ -15,7 +18,7 @@ use crate::{
 };
 use proto::{
     model::{Id, IdSource, StackCondition, TokenDigest, UserRole, variables::Variables},
-    wire::{FollowStackRequest, StackText},
+    wire::{ApplyStackRequest, FollowStackRequest, StackText},
 };
 use std::time::Duration;
 
@@ -99,7 +102,7 @@ impl Cluster {
     }
 
     fn set(&mut self, user: Option<&User>, name: &str, value: &str) -> Result<Vec<String>, SourceError> {
-        let edit = edit(&self.0.state, user, &shop(), &Variables::from_iter([(name, value)]), &[])?;
+        let edit = edit(&self.0.state, user, &shop(), &Variables::from_iter([(name, value)]), &[], &[])?;
         self.put(edit.source);
         Ok(edit.changes)
     }
@@ -120,6 +123,15 @@ impl Cluster {
         names: &[&str],
         text: Option<StackText>,
     ) -> Result<(), SourceError> {
+        self.apply(proof, names, &ApplyStackRequest { text, ..Default::default() })
+    }
+
+    fn apply(
+        &mut self,
+        proof: Option<Proof>,
+        names: &[&str],
+        request: &ApplyStackRequest,
+    ) -> Result<(), SourceError> {
         let mut builder = stack("shop");
         for (index, name) in names.iter().enumerate() {
             builder = builder.service(service(name).image(&format!("app:{}", names.len())));
@@ -139,7 +151,7 @@ impl Cluster {
             options: Options { prune: true, is_ordered: true, ..Default::default() },
         };
         let started = releases::deploy(&self.0.state, deployment, &ids, self.0.now).unwrap();
-        let change = deployed(&self.0.state, proof, &shop(), &started, text.as_ref(), self.0.now)?;
+        let change = deployed(&self.0.state, proof, &shop(), &started, request, self.0.now)?;
         self.commit(started, change);
         Ok(())
     }
@@ -208,8 +220,11 @@ fn a_failed_commit_waits_for_the_next_one_or_a_sync() {
     let mut cluster = Cluster::running();
     cluster.fail(1, "1\n2\n---\n3\nshoal: error: failed:\n5\n6\n7\n");
     assert_eq!([runs::is_due(&cluster.source(), "c1"), runs::is_due(&cluster.source(), "c0")], [false, true]);
-    assert_eq!(list(&cluster.0.state, None)[0].git.as_ref().unwrap().runs[0].error, "failed: 5");
-    let shown = view(&cluster.0.state, None, &shop(), &cluster.source(), 0);
+    assert_eq!(
+        list(&cluster.0.state, None, cluster.0.now)[0].git.as_ref().unwrap().runs[0].error,
+        "failed: 5"
+    );
+    let shown = view(&cluster.0.state, None, &shop(), &cluster.source(), 0, cluster.0.now);
     assert_eq!(shown.git.unwrap().runs[0].error, "2\n3\nshoal: error: failed:\n5\n6\n7");
     cluster.put(sync(&cluster.0.state, None, &shop(), true).unwrap());
     cluster.set(None, "TAG", "2").unwrap();
@@ -353,7 +368,7 @@ fn only_an_admin_chooses_the_user_of_runs_or_changes_what_they_deploy() {
     let denied = SourceError::ChangeNeedsAdmin(shop(), admin.name.clone());
     assert_eq!(cluster.set(Some(&operator), "DIR", "/"), Err(denied.clone()));
     assert_eq!(cluster.follow(Some(&operator), request(SSH)), Err(denied));
-    assert_eq!(list(&cluster.0.state, Some(&other)), []);
+    assert_eq!(list(&cluster.0.state, Some(&other), cluster.0.now), []);
 }
 
 #[test]
@@ -370,7 +385,7 @@ fn a_view_has_no_value_or_credential_and_a_viewer_gets_no_text() {
         .unwrap();
     cluster.fail(1, "output\n");
     let texts = |user| {
-        let view = view(&cluster.0.state, user, &shop(), &cluster.source(), 0);
+        let view = view(&cluster.0.state, user, &shop(), &cluster.source(), 0, cluster.0.now);
         assert_eq!(view.variables, ["PASSWORD"]);
         [view.text, view.git.unwrap().runs.remove(0).output]
     };
@@ -393,7 +408,7 @@ fn a_stored_file_is_replaced_only_from_its_revision_and_cleared_by_the_cli() {
     cluster.deploy(None, &["shop_db"], None).unwrap();
     let source = cluster.source();
     assert_eq!((source.text, source.is_suspended, source.variables.0.len()), (None, false, 1));
-    let missing = edit(&cluster.0.state, None, &shop(), &Variables::default(), &["B".into()]).err();
+    let missing = edit(&cluster.0.state, None, &shop(), &Variables::default(), &["B".into()], &[]).err();
     assert_eq!(missing, Some(SourceError::NoVariable(shop(), "B".into())));
     cluster.follow(None, request(SSH)).unwrap();
     assert_eq!(
@@ -436,7 +451,8 @@ fn an_operators_variables_never_reach_a_run_with_a_chosen_user() {
     let eve = cluster.user("eve", UserRole::Operator, &["shop"]);
     cluster.user("deployer", UserRole::Admin, &[]);
     let set =
-        edit(&cluster.0.state, Some(&eve), &shop(), &Variables::from_iter([("DATA", "/etc")]), &[]).unwrap();
+        edit(&cluster.0.state, Some(&eve), &shop(), &Variables::from_iter([("DATA", "/etc")]), &[], &[])
+            .unwrap();
     cluster.0.change(store(&cluster.0.state, &shop(), set.source));
     let as_admin = FollowStackRequest { user: "deployer".into(), ..request(SSH) };
     assert_eq!(
@@ -460,7 +476,7 @@ fn a_removed_stack_keeps_its_variables_unless_they_are_named() {
         .unwrap();
     cluster.0.change(stack_requests::remove_source(&cluster.0.state, &shop(), false).unwrap());
     assert_eq!((cluster.source().variables.0.len(), cluster.source().repository.is_some()), (1, false));
-    assert_eq!(list(&cluster.0.state, None), []);
+    assert_eq!(list(&cluster.0.state, None, cluster.0.now), []);
     cluster.0.change(stack_requests::remove_source(&cluster.0.state, &shop(), true).unwrap());
     assert_eq!(cluster.0.state.source(&shop()), None);
 }
@@ -518,4 +534,21 @@ fn a_stack_that_takes_its_images_from_another_waits_until_that_has_deployed_the_
     rejected.repository.as_mut().unwrap().runs[0].release = Some(7);
     cluster.0.change(store(&cluster.0.state, &"staging".parse().unwrap(), rejected));
     assert!(awaits(&cluster, "c1"), "the run's release is not what staging runs");
+}
+
+#[test]
+fn a_pasted_file_is_kept_until_a_run_has_succeeded() {
+    let unfollowed = |exit_code| {
+        let mut cluster = Cluster::new();
+        cluster
+            .deploy(None, &["shop_web"], Some(StackText { text: "file".into(), ..Default::default() }))
+            .unwrap();
+        cluster.follow(None, request("http://git.test/mistyped")).unwrap();
+        cluster.follow(None, request(SSH)).unwrap();
+        cluster.start("c1", 1);
+        let (state, now) = (&cluster.0.state, cluster.0.now);
+        cluster.put(runs::finish(state, TokenDigest([1; 32]), exit_code, RunOutput::default(), now).unwrap());
+        unfollow(&cluster.0.state, None, &shop()).unwrap().text
+    };
+    assert_eq!([unfollowed(1), unfollowed(0)], [Some("file".to_owned()), None]);
 }
