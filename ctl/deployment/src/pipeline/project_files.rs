@@ -4,7 +4,9 @@ use super::Options;
 use crate::{
     convert::{
         NAMESPACE, backups,
-        project_files::{Archive, Deployer, Plan, Survey, check_left_in_checkout, find},
+        project_files::{
+            Archive, Deployer, Plan, Survey, check_left_in_checkout, find, find_with_deployed, has_binds,
+        },
     },
     error::{ComposeErrors, DeployError},
     frontend::{Notice, Output},
@@ -50,14 +52,20 @@ async fn rewrite(
     args: &Options,
 ) -> Result<Vec<(String, Archive)>, DeployError> {
     let spec = request.spec.get_or_insert_default();
-    let mounts = find(spec, &read.loaded.project, &read.checkout);
-    if mounts.is_empty() {
+    if !has_binds(spec) {
         return Ok(Vec::new());
     }
     let listed = client.control().list_services(ListServicesRequest {}).await?;
     let services = listed.into_inner().services.into_iter().filter_map(|service| service.spec);
-    let deployed = services.filter(|it| it.labels.get(NAMESPACE) == Some(&read.stack)).collect();
-    let (stack, checkout) = (read.stack.clone(), read.checkout.clone());
+    let deployed = Vec::from_iter(services.filter(|it| it.labels.get(NAMESPACE) == Some(&read.stack)));
+    let (stack, mut checkout) = (read.stack.clone(), read.checkout.clone());
+    let mounts = match read.run() {
+        Some(_) => find(spec, &read.loaded.project, &checkout),
+        None => find_with_deployed(spec, &read.loaded.project, &mut checkout, &deployed),
+    };
+    if mounts.is_empty() {
+        return Ok(Vec::new());
+    }
     let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
     let deployer = match read.run() {
         None => Deployer::Client,
@@ -79,7 +87,7 @@ async fn rewrite(
     if let Some(run) = read.run() {
         survey.tracked = Some(git::tracked_in_run(run));
     } else {
-        let tracked = git::tracked_files(Path::new(&read.checkout.directory)).await;
+        let tracked = git::tracked_files(Path::new(&survey.checkout.root)).await;
         survey.tracked =
             tracked.map_err(|error| DeployError::TrackedFiles(quote::one_line(&error.to_string())))?;
     }

@@ -93,6 +93,38 @@ fn a_run_gets_submodules_and_lfs_objects_and_fails_only_for_a_path_that_it_uses(
 }
 
 #[test]
+fn a_writable_path_outside_the_project_keeps_its_data_through_runs_and_a_manual_deployment() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    let (server, key) = (Server::start(&cluster)?, new_key(&cluster.dir(), "key")?);
+    server.authorize(fs::read_to_string(key.with_extension("pub"))?.trim())?;
+    let file =
+        SITE.replace(r#""../theme/color:/theme/color:ro", "../logo.png:/logo.png:ro""#, "../site:/site");
+    server.copy.write("deploy/compose.yaml", &file)?;
+    server.copy.write("site/page", "first\n")?;
+    server.copy.push("Add the site")?;
+    let args = ["stack", "follow", "--ssh-key-stdin", "site", &format!("{}#:deploy", server.url)];
+    let output = with_input(cluster.spawn_with_input("m1", &args)?, fs::read(&key)?)?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let in_task = |script: &str| cluster.shoal(&["exec", "site_web", "sh", "-c", script]);
+    in_task("echo kept >/site/upload")?;
+
+    server.copy.write("site/page", "second\n")?;
+    server.copy.push("Edit the page")?;
+    shoal(&cluster, "stack sync site")?;
+    ensure!(in_task("cat /site/page /site/upload")? == "second\nkept\n");
+    server.copy.write("site/page", "hotfix\n")?;
+    shoal(
+        &cluster,
+        &format!("stack deploy --yes -c {}/deploy/compose.yaml site", server.copy.path.display()),
+    )?;
+    ensure!(in_task("cat /site/page /site/upload")? == "hotfix\nkept\n");
+    shoal(&cluster, "stack rm --volumes --snapshots --force site")?;
+    drop(server);
+    cluster.finish()
+}
+
+#[test]
 fn hanging_migrations_delay_only_their_own_stacks() -> Result<()> {
     let cluster = TestCluster::start(1, 0)?;
     cluster.load_busybox()?;

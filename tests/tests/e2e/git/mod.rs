@@ -283,7 +283,8 @@ fn reject_broken_commits(server: &Server<'_>) -> Result<()> {
         ("include: [/usr/lib/os-release]".into(), missing),
         ("services: {web: {volumes: ['~/data:/data']}}".into(), "no home directory"),
         ("services: {web: {volumes: ['../../data:/data']}}".into(), "leaves the repository"),
-        ("services: {web: {volumes: ['../data:/data']}}".into(), "cannot be sent"),
+        ("services: {web: {volumes: ['..:/all']}}".into(), "cannot be sent"),
+        ("services: {web: {volumes: ['./gone.conf:/etc/app.conf']}}".into(), "is not in the repository"),
         ("services: {web: {volumes: ['./link:/data:ro']}}".into(), "cannot be sent"),
         (
             "{services: {web: {volumes: ['bound:/data']}}, volumes: {bound: {driver_opts: {type: none, o: bind, device: ./site}}}}"

@@ -21,7 +21,7 @@ use std::{
 pub struct Checkout {
     /// The absolute project directory.
     pub directory: String,
-    /// The directory that files may be sent from: the project directory, or a run's whole checkout.
+    /// The directory that files may be sent from: the project directory, or as much of a checkout as runs use.
     pub root: String,
     /// The digest of each Compose file, by absolute path. Standard input and pipes are absent.
     pub compose_files: BTreeMap<String, String>,

@@ -19,7 +19,7 @@ pub use plan::Plan;
 use super::scoped;
 use compose::{At, model::Project};
 use proto::{
-    model::{Problems, Template},
+    model::{Problems, Template, project_files::PATH_LABEL},
     wire::{ErrorObject, Mount, ServiceSpec, StackSpec, mount::Kind},
 };
 use std::{fs, io, path::Path};
@@ -92,19 +92,49 @@ pub fn find(spec: &StackSpec, project: &Project, checkout: &Checkout) -> Vec<Pro
             }
         }
     }
-    // A copy of a parent of the project directory would not show what services write there.
-    let writes = found.iter().any(|it| !it.mount.read_only);
-    found.retain(|it| !(writes && it.path.ends_with("..") && below(directory, &it.mount.source).is_some()));
+    // A copy of a parent would not show what services write below it, unless their relative paths are nested too.
+    let hides = |parent: &ProjectMount, it: &ProjectMount| {
+        !it.mount.read_only
+            && below(&it.mount.source, &parent.mount.source).is_some()
+            && below(&it.path, &parent.path).is_none()
+    };
+    found.iter().filter(|parent| !found.iter().any(|it| hides(parent, it))).cloned().collect()
+}
+
+/// Like [`find`], for a client. It also returns the paths outside the project directory that a run has deployed, which would
+/// otherwise become empty host directories, and widens the checkout to them.
+pub fn find_with_deployed(
+    spec: &StackSpec,
+    project: &Project,
+    checkout: &mut Checkout,
+    deployed: &[ServiceSpec],
+) -> Vec<ProjectMount> {
+    let paths = Vec::from_iter(deployed.iter().flat_map(mounts_of).filter_map(|it| label(it, PATH_LABEL)));
+    let depth = |path: &str| path.split('/').take_while(|part| *part == "..").count();
+    let up = paths.iter().map(|path| depth(path)).max().unwrap_or(0);
+    if let Some(root) = Path::new(&checkout.directory).ancestors().nth(up).and_then(Path::to_str) {
+        checkout.root = root.to_owned();
+    }
+    let mut found = find(spec, project, checkout);
+    found.retain(|it| depth(&it.path) == 0 || paths.iter().any(|path| below(&it.path, path).is_some()));
     found
 }
 
-/// Returns a mount's source relative to the project directory. Outside of that it must be read-only, because other
-/// deployments than runs bind such a path, and would not find its data.
+/// Returns whether a stack has bind mounts, and so may have project paths.
+pub fn has_binds(spec: &StackSpec) -> bool {
+    spec.services
+        .iter()
+        .filter_map(|it| it.spec.as_ref())
+        .flat_map(mounts_of)
+        .any(|it| it.kind() == Kind::Bind)
+}
+
+/// Returns a mount's source relative to the project directory.
 fn project_path(mount: &Mount, checkout: &Checkout) -> Option<String> {
     if let Some(rest) = below(&mount.source, &checkout.directory) {
         return Some(child(".", rest));
     }
-    below(&mount.source, &checkout.root).filter(|_| mount.read_only)?;
+    below(&mount.source, &checkout.root)?;
     let mut parents = Path::new(&checkout.directory).ancestors().enumerate();
     parents.find_map(|(up, parent)| {
         Some(child(&vec![".."; up].join("/"), below(&mount.source, parent.to_str()?)?))
@@ -119,8 +149,8 @@ pub fn check_left_in_checkout(spec: &StackSpec, root: &str) -> Result<(), Proble
             let device = mount.volume.as_ref().and_then(|volume| volume.driver_options.get("device"));
             if Path::new(device.unwrap_or(&mount.source)).starts_with(root) {
                 let message = format!(
-                    "the source of {} cannot be sent to the nodes: use a plain bind mount, with `:ro` outside the first Compose \
-                     file's directory, a named volume, or an absolute path",
+                    "the source of {} cannot be sent to the nodes: use a plain bind mount that contains no other \
+                     writable one, a named volume, or an absolute path",
                     mount.target
                 );
                 problems.add(&ErrorObject::new("service", &service.name), message);

@@ -442,7 +442,7 @@ fn a_run_never_leaves_tracked_files_on_a_nodes_old_checkout() {
 }
 
 #[test]
-fn a_run_sends_read_only_paths_from_anywhere_in_its_checkout() {
+fn a_run_sends_paths_from_anywhere_in_its_checkout() {
     let kinds = |volumes: &str| {
         let mut fixture = Fixture { deployer: Deployer::Run, project: "deploy/swarm", ..Fixture::in_git() };
         fs::create_dir_all(fixture.path("deploy/swarm")).unwrap();
@@ -453,7 +453,8 @@ fn a_run_sends_read_only_paths_from_anywhere_in_its_checkout() {
         Vec::from_iter(mounts.iter().map(path))
     };
     assert_eq!(kinds("'../../site/page:/a:ro', '..:/b:ro'"), ["../../site/page", ".."]);
-    assert_eq!(kinds("'../../site:/a', '../../..:/b:ro'"), ["bind", "bind"]);
+    assert_eq!(kinds("'../../site:/a', '../../..:/b:ro'"), ["../../site", "bind"]);
+    assert_eq!(kinds("'..:/a'"), [".."]);
     assert_eq!(kinds("'..:/a:ro', './data:/b'"), ["bind", "./data"]);
 }
 
