@@ -42,6 +42,8 @@ pub fn repetition(state: &State, proof: Option<Proof>, sent: &wire::Rendering) -
         // A new leader's attempt waits for the release of the previous one.
         _ if !is_same || run.release.is_some() => return None,
         Err(failure) => Err(failure.clone()),
+        // A run must not report a stack as deployed that lacks one of its services.
+        Ok(_) if lacks_service(state, stack) => return None,
         Ok(_) => Ok(()),
     };
     let mut updated = source.clone();
@@ -67,6 +69,12 @@ fn replaces_image(state: &State, stack: &Name, last: &Rendering, sent: &wire::Re
     };
     let mut images = last.images.iter().filter(|(service, _)| was_changed(service));
     images.any(|(service, image)| sent.images.get(service).is_some_and(|new| new != image))
+}
+
+fn lacks_service(state: &State, stack: &Name) -> bool {
+    let release = state.stack_named(stack).and_then(|it| state.latest_release(it.id));
+    let mut services = release.filter(|it| !it.is_running()).into_iter().flat_map(|it| &it.spec.services);
+    services.any(|one| state.service_named(&one.spec.name).is_none_or(|it| it.removing))
 }
 
 fn find_release<'a>(state: &'a State, stack: &Name, number: Option<u64>) -> Option<&'a Release> {

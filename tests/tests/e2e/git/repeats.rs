@@ -75,6 +75,14 @@ fn manual_scaling_and_a_rollback_survive_unrelated_commits_and_variables() -> Re
     await_version("1")?;
     shoal(&cluster, "stack sync app")?;
     ensure!(in_task("echo $BANNER $(/busybox cat /version)")? == "sale 2\n");
+
+    shoal(&cluster, "service rm app_web")?;
+    cluster.wait_until("the service is gone", SOON, || {
+        Ok(cluster.refused(&["service", "inspect", "app_web"]).is_ok())
+    })?;
+    let (is_deployed, output) = follow()?;
+    ensure!(is_deployed && !output.contains("nothing is deployed"), "{output}");
+    await_version("2")?;
     shoal(&cluster, "stack rm app")?;
     drop(server);
     cluster.finish()
