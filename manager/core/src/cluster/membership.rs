@@ -62,8 +62,8 @@ pub enum MembershipError {
 
 /// Whether a worker may become a manager.
 pub fn check_promotion(state: &State, node: &Node) -> Result<(), MembershipError> {
-    let description =
-        node.description.as_ref().ok_or_else(|| MembershipError::NeverRegistered(name_of(node)))?;
+    let description = node.description.as_ref().filter(|_| node.has_registered());
+    let description = description.ok_or_else(|| MembershipError::NeverRegistered(name_of(node)))?;
     let needed = state.cluster().map_or(0, |cluster| cluster.feature_level);
     match description.feature_level < needed {
         true => Err(MembershipError::TooOld { node: name_of(node) }),
@@ -182,6 +182,15 @@ mod tests {
         harness.edit_cluster(|cluster| cluster.feature_level = FEATURE_LEVEL + 1);
         let refused = check_promotion(&harness.state, harness.state.node(old).unwrap());
         assert_eq!(refused, Err(MembershipError::TooOld { node: "node-1".into() }));
+    }
+
+    #[test]
+    fn a_node_that_has_only_joined_is_not_taken_for_too_old() {
+        let mut harness = TestHarness::new();
+        let joined = harness.add(node(1));
+        harness.edit_node(joined, |node| node.description.as_mut().unwrap().feature_level = 0);
+        let rejected = check_promotion(&harness.state, harness.state.node(joined).unwrap());
+        assert_eq!(rejected, Err(MembershipError::NeverRegistered("node-1".into())));
     }
 
     #[test]

@@ -7,14 +7,18 @@ use crate::{
 };
 use manager_core::{queries::find, requests::node, state::Refusal};
 use proto::{
-    model::{Node, NodeSpec},
+    model::{Node, NodeSpec, Role},
     wire::{
         self, GetNodeRequest, ListNodesRequest, ListNodesResponse, RemoveNodeRequest, RemoveNodeResponse,
         UpdateNodeRequest,
     },
 };
+use std::time::Duration;
 use tonic::{Request, Status};
 use tracing::info;
+
+/// How long a promotion waits for a node that has just joined.
+const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl ControlService {
     pub(super) async fn list_nodes(&self, _: Request<ListNodesRequest>) -> Result<ListNodesResponse, Status> {
@@ -37,7 +41,19 @@ impl ControlService {
         // Programs that don't know of taints send none.
         let keeps_taints = spec.taints.is_none();
         let mut spec = NodeSpec::try_from(spec).map_err(of_problems)?;
-        let target = find::node(&self.state().await?, &name).map_err(of_find)?.id;
+        let (target, role) =
+            find::node(&self.state().await?, &name).map(|node| (node.id, node.spec.role)).map_err(of_find)?;
+        if (role, spec.role) == (Role::Worker, Role::Manager) {
+            // `swarm join` returns before the agent has reported its feature level. After the timeout, the rules reject the update.
+            let mut states = self.store.watch();
+            let registered = async {
+                states
+                    .wait_for(|state| state.node(target).is_none_or(|node| node.has_registered()))
+                    .await
+                    .is_ok()
+            };
+            let _ = tokio::time::timeout(REGISTRATION_TIMEOUT, registered).await;
+        }
         self.refresh_unwritten(Some(target)).await?;
         let id = loop {
             let state = self.state().await?;
