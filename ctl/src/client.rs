@@ -84,7 +84,8 @@ pub async fn renew_certificate(client: &Client, host: &Host) -> Result<(), Certi
     }
 }
 
-async fn greet(host: &Host, stream: Box<dyn Stream>) -> Result<Client, ConnectError> {
+/// Starts a client on an open connection.
+pub async fn greet(host: &Host, stream: Box<dyn Stream>) -> Result<Client, ConnectError> {
     let mut stream = Some(CoalescingStream::new(stream));
     let once = move |_: Uri| {
         let stream = stream.take().ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected));

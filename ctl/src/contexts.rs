@@ -3,7 +3,7 @@
 //! Each is one file, so that a renewed certificate and its key take the place of the old ones together.
 
 use pki::{Material, PersonIdentity};
-use proto::model::Name;
+use proto::model::{ClusterId, Name};
 use serde::{Deserialize, Serialize};
 use std::{
     env, fmt, fs,
@@ -198,6 +198,37 @@ impl Contexts {
         let stored = self.find(used.name.as_str())?;
         let updated = Context { managers, last_host: Some(host), ..stored.clone() };
         if updated == stored || stored.hosts != used.hosts { Ok(()) } else { self.save(&updated) }
+    }
+
+    /// Stores a cluster's backup key, and returns its path. The file outlives the context, and no other cluster replaces it.
+    pub fn save_backup_key(
+        &self,
+        name: &Name,
+        cluster: ClusterId,
+        key: &str,
+    ) -> Result<PathBuf, ContextError> {
+        let path = self.0.join(format!("{name}-{cluster}.backup-key"));
+        self.write(&path, format!("{key}\n").as_bytes()).map(|()| path)
+    }
+
+    /// Returns the options of a `swarm init` that may have created a cluster, but has not saved this context yet.
+    pub fn pending_init(&self, name: &Name) -> Option<String> {
+        fs::read_to_string(self.pending_path(name)).ok()
+    }
+
+    /// Records the options of a `swarm init` before it creates a cluster.
+    pub fn begin_init(&self, name: &Name, options: &str) -> Result<(), ContextError> {
+        self.write(&self.pending_path(name), options.as_bytes())
+    }
+
+    /// Removes that record.
+    pub fn end_init(&self, name: &Name) -> Result<(), ContextError> {
+        let path = self.pending_path(name);
+        fs::remove_file(&path).map_err(failed(&path))
+    }
+
+    fn pending_path(&self, name: &Name) -> PathBuf {
+        self.0.join(format!("{name}.pending"))
     }
 
     /// Forgets one, with its key.

@@ -93,14 +93,22 @@ pub struct AddArgs {
     /// otherwise detected by its daemon]
     #[arg(long, value_name = "ADDRESS")]
     pub advertise_addr: Option<String>,
-    /// Install this deb, rpm or tarball instead of a copy of this binary; required in a client-only build
-    #[arg(long, value_name = "FILE")]
-    pub package: Option<PathBuf>,
-    /// Install even if the host has the same or a higher version
-    #[arg(long)]
-    pub force: bool,
+    /// Installation options.
+    #[command(flatten)]
+    pub install: InstallArgs,
     /// Host to add (ssh://[USER@]HOST[:PORT])
     pub destination: String,
+}
+
+/// Installation options shared by `node add` and `swarm init`.
+#[derive(Debug, Args)]
+pub struct InstallArgs {
+    /// Install this deb, rpm or tarball instead of a copy of this binary; required in a client-only build
+    #[arg(long, value_name = "FILE", requires = "destination")]
+    pub package: Option<PathBuf>,
+    /// Install even if the host has the same or a higher version
+    #[arg(long, requires = "destination")]
+    pub force: bool,
 }
 
 /// Options of `node update`.

@@ -5,13 +5,14 @@ pub mod edge;
 pub mod join_token;
 pub mod rebalance;
 
+use super::node::InstallArgs;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 /// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum SwarmCommand {
-    /// Initialize a cluster with this node as its first manager
+    /// Create a cluster on a server over ssh, or on this node
     Init(InitArgs),
     /// Join a cluster as a worker or manager
     Join(JoinArgs),
@@ -152,7 +153,16 @@ pub struct ClusterArgs {
 
 /// Options of `swarm init`.
 #[derive(Debug, Args)]
+#[command(after_help = "\
+With DESTINATION, the command installs Shoal there as 'node add' does, and makes you the cluster's admin:
+it saves the backup key and a context on this machine, and selects that context. Repeat it after a failure.")]
 pub struct InitArgs {
+    /// Server for the first manager (ssh://[USER@]HOST[:PORT]) [default: this node]
+    #[arg(conflicts_with = "force_new_cluster")]
+    pub destination: Option<String>,
+    /// Installation options.
+    #[command(flatten)]
+    pub install: InstallArgs,
     /// Recover from permanent loss of quorum by creating a single-manager cluster from this manager's state
     ///
     /// Services, tasks, workers, join tokens and settings are preserved, and containers keep running. Former

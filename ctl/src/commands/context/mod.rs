@@ -41,8 +41,8 @@ fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// The context that commands go to. Warns if that is not the one that was chosen.
-fn in_use(session: &Session, contexts: &Contexts) -> Result<Option<String>, CliError> {
+/// Returns the context that commands use. Warns if that is not the selected one.
+pub(super) fn in_use(session: &Session, contexts: &Contexts) -> Result<Option<String>, CliError> {
     let (variables, chosen) = (VARIABLES.map(variable), contexts.current());
     if let Some(warning) = overruled(variables.clone(), chosen.clone())? {
         session.printer.note(&warning);

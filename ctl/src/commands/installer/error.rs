@@ -1,5 +1,6 @@
 //! Errors of an installation on a remote host.
 
+use crate::certify::CertifyError;
 use std::{io, path::PathBuf};
 
 /// The reason why a host was not added or upgraded.
@@ -62,6 +63,21 @@ pub enum InstallError {
         "the host is in another cluster, or was removed from this one (node {0}): run 'shoal swarm leave' there first"
     )]
     OtherCluster(String),
+    /// `swarm init` found a node of a cluster.
+    #[error(
+        "the host is already in a cluster (node {0}), and was not changed: to use that cluster, see 'shoal context ls', \
+         or run 'shoal user create' on a manager; to start over, run 'shoal swarm leave' on the host"
+    )]
+    InCluster(String),
+    /// A repeated `swarm init` has other settings than the one that created the cluster.
+    #[error(
+        "an earlier 'swarm init' created the cluster with other options: repeat that command, and then change the \
+         settings with 'shoal swarm update'; or run 'shoal swarm leave --force' on the host to start over"
+    )]
+    OtherOptions,
+    /// The new cluster's port cannot be used from this machine.
+    #[error("the cluster is running, but has no context yet: fix the following, and run this command again")]
+    NoContext(#[source] CertifyError),
     /// `--role` contradicts the role of an existing node.
     #[error(
         "the host is already a {0} of this cluster: change its role with 'shoal node promote' or 'shoal node demote'"

@@ -1,11 +1,13 @@
-//! Installs or upgrades Shoal on a host over ssh, for `node add` and `swarm upgrade`.
+//! Installs or upgrades Shoal on a host over ssh, for `swarm init`, `node add` and `swarm upgrade`.
 
+mod destination;
 mod error;
 mod facts;
 pub mod plan;
 mod shell;
 mod source;
 
+pub use destination::Destination;
 pub use error::InstallError;
 pub use facts::Facts;
 pub use shell::Shell;
@@ -76,6 +78,8 @@ impl Installer<'_> {
             }
         }
 
+        let remedy = "To deploy from Git, install git and an OpenSSH client on the managers.";
+        self.install_optional("install git", "install_git", remedy).await?;
         let remedy = "To replicate volumes, install drbd-utils and e2fsprogs on the host.";
         self.install_optional("install drbd-utils", "install_drbd", remedy).await
     }

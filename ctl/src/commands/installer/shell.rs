@@ -3,7 +3,10 @@
 //! Commands travel on the shell's stdin, so the user authenticates once and the arguments of a step appear in no process list.
 
 use super::{error::InstallError, facts::Facts};
-use crate::{connect, output::quote::escaped_lines};
+use crate::{
+    connect::{self, Stream},
+    output::quote::escaped_lines,
+};
 use proto::shell::quote;
 use std::process::Stdio;
 use tokio::{
@@ -92,6 +95,14 @@ impl Shell {
             return Err(InstallError::Upload(std::io::ErrorKind::UnexpectedEof.into()));
         }
         self.response(ACTION).await.map(drop)
+    }
+
+    /// Turns the shell into a connection to the host's daemon, so that RPCs need no second login. It ends when it is dropped.
+    pub async fn into_daemon_stream(mut self) -> Result<Box<dyn Stream>, InstallError> {
+        // As for an upload, the first byte is sent only after the shell has read its last command.
+        self.send(&format!("echo {MARKER}0; shoal system dial-stdio; exit\n")).await?;
+        self.response("connect to the daemon").await?;
+        Ok(Box::new(tokio::io::join(self.output, self.input)))
     }
 
     /// Waits until the shell has removed its staging directory and exited. Returns the exit status of ssh.

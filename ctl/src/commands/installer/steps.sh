@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2016
-# The steps of `shoal node add` and `shoal swarm upgrade` on the remote host. They run as root, each in a subshell with `set -e`.
+# The steps of `shoal swarm init`, `shoal node add` and `shoal swarm upgrade` on the remote host. They run as root, each in a subshell with `set -e`.
 
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
 umask 022
@@ -185,6 +185,12 @@ install_dependencies() {
   return 1
 }
 
+# Any node may become a manager, and managers fetch the repositories that stacks follow.
+install_git() {
+  if has git && has ssh; then return; fi
+  if has apt-get; then install_packages git openssh-client; else install_packages git openssh-clients; fi
+}
+
 install_drbd() {
   if has drbdsetup && has mkfs.ext4; then return; fi
   install_packages drbd-utils e2fsprogs
@@ -199,6 +205,9 @@ start_daemon() { # start|restart
 
 # Prints the address from which the host connects to another one.
 source_address() { ip route get "$1" | sed -n 's/.* src \([^ ]*\).*/\1/p'; }
+
+# Like source_address, but prints nothing on a host with one address, which the daemon detects and follows when it changes.
+chosen_address() { [ "$(ip -o address show scope global | wc -l)" -lt 2 ] || source_address "$1"; }
 
 join_cluster() { # TOKEN ARGUMENT...
   export SHOAL_JOIN_TOKEN="$1"

@@ -1,7 +1,7 @@
 //! `swarm init`.
 
-use super::{Session, availability, instructions, unlock_key};
-use crate::{args::swarm::InitArgs, error::CliError, spec};
+use super::{Session, availability, instructions, remote_init, unlock_key};
+use crate::{args::swarm::InitArgs, client::Client, error::CliError, spec};
 use proto::{
     model::Problems,
     wire::{ClusterSpec, GetClusterRequest, InitRequest},
@@ -23,16 +23,18 @@ pub async fn run(session: &Session, mut args: InitArgs) -> Result<(), CliError> 
             "keeps the existing cluster settings, except for --autolock: change them afterward with 'shoal swarm update'",
         );
     }
-    let has_external_cas = spec.external_cas.as_ref().is_some_and(|cas| !cas.list.is_empty());
     let request = problems.finish(InitRequest {
-        advertise_addr: args.member.advertise_addr.unwrap_or_default(),
-        listen_addr: args.member.listen_addr.unwrap_or_default(),
-        data_path_addr: args.member.data_path_addr.unwrap_or_default(),
+        advertise_addr: args.member.advertise_addr.clone().unwrap_or_default(),
+        listen_addr: args.member.listen_addr.clone().unwrap_or_default(),
+        data_path_addr: args.member.data_path_addr.clone().unwrap_or_default(),
         availability: availability.into(),
         spec: Some(spec),
         force_new_cluster: args.force_new_cluster,
         no_default_encryption: args.cluster.encryption.encrypt == Some(false),
     })?;
+    if let Some(destination) = &args.destination {
+        return Box::pin(remote_init::run(session, destination, &args, request)).await;
+    }
     let client = session.client().await?;
     let made = client.node().init(request).await.map_err(CliError::node)?.into_inner();
     let lock = unlock_key::told(&client).await?;
@@ -46,14 +48,23 @@ pub async fn run(session: &Session, mut args: InitArgs) -> Result<(), CliError> 
         made.node_id,
         instructions("worker", &made.worker_token, &made.advertise_addr)
     ))?;
-    if has_external_cas {
+    report_settings(session, &client, &args).await
+}
+
+/// Prints what the user should know about the settings of a new cluster.
+pub(super) async fn report_settings(
+    session: &Session,
+    client: &Client,
+    args: &InitArgs,
+) -> Result<(), CliError> {
+    let cluster =
+        client.control().get_cluster(GetClusterRequest {}).await.map_err(CliError::cluster)?.into_inner();
+    if cluster.spec.and_then(|spec| spec.external_cas).is_some_and(|cas| !cas.list.is_empty()) {
         session.printer.note(
             "shoal: the managers sign certificates until the cluster uses the external CA's root certificate: shoal \
              swarm ca --rotate --ca-cert FILE",
         );
     }
-    let cluster =
-        client.control().get_cluster(GetClusterRequest {}).await.map_err(CliError::cluster)?.into_inner();
     if args.cluster.encryption.encrypt.is_none() && cluster.encryption.is_some() {
         session.printer.note("Container traffic between nodes is encrypted with WireGuard.");
     }

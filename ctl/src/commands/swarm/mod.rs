@@ -14,6 +14,7 @@ mod join;
 mod join_token;
 mod leave;
 mod rebalance;
+mod remote_init;
 mod root_settings;
 mod unlock;
 mod unlock_key;

@@ -1,5 +1,6 @@
 //! The README's commands and the example application on the networks of cloud servers.
 
+mod first_server;
 mod losses;
 pub mod site;
 

@@ -77,6 +77,13 @@ impl Site {
         Ok(server)
     }
 
+    /// Starts a machine that has the binary under test and ssh, but no daemon.
+    pub fn laptop(&self) -> Result<Machine> {
+        let laptop = self.server("laptop", &["10.0.100."])?;
+        laptop.sh("ln -s $SHARED/shoal /usr/local/bin/shoal")?;
+        Ok(laptop)
+    }
+
     /// Writes a deb, a tarball and `SHA256SUMS` for a binary to `$SHARED/name`.
     pub fn packages(&self, name: &str, binary: &Path, version: &str) -> Result<()> {
         let mut bash = Command::new("bash");

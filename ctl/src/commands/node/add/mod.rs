@@ -9,10 +9,9 @@ use crate::{
     client::Client,
     commands::{
         cluster_support,
-        installer::{Facts, InstallError, Installer, Shell, Source},
+        installer::{Destination, Facts, InstallError, Installer, Shell, Source},
     },
     error::CliError,
-    host::Host,
     output::quote,
     parse::choice,
 };
@@ -53,16 +52,16 @@ struct Addition<'a> {
 pub async fn run(session: &Session, args: AddArgs) -> Result<(), CliError> {
     let mut problems = Problems::default();
     let role = args.role.as_deref().and_then(|role| problems.take("--role", choice::role(role)));
-    let Ok(Host::Ssh { user, name, port }) = args.destination.parse::<Host>() else {
-        problems.add("DESTINATION", format!("expected ssh://[USER@]HOST[:PORT], not `{}`", args.destination));
+    let Some(destination) = Destination::parse(&args.destination, &mut problems) else {
         return Err(problems.into());
     };
     problems.finish(())?;
-    let source = Source::open(args.package.as_deref()).await.map_err(failed(&args))?;
+    let source = Source::open(args.install.package.as_deref()).await.map_err(failed(&args))?;
     let client = session.client().await?;
     // Fails before the host is changed if the user has no access to join tokens.
     client.trust().list_join_tokens(ListJoinTokensRequest {}).await.map_err(CliError::cluster)?;
-    let shell = Shell::over_ssh(user.as_deref(), &name, port).await.map_err(failed(&args))?;
+    let shell = destination.log_in().await.map_err(failed(&args))?;
+    let name = destination.host_name().await;
     let mut addition = Addition { session, args: &args, role, name, client, shell };
     let outcome = addition.run(source).await;
     addition.shell.close().await;
@@ -89,7 +88,7 @@ impl Addition<'_> {
             cluster: &cluster,
             printer: &self.session.printer,
         };
-        installer.run(source, self.args.force).await.map_err(failed(self.args))?;
+        installer.run(source, self.args.install.force).await.map_err(failed(self.args))?;
         if facts.node.is_none() {
             self.join(&facts).await?;
         }
