@@ -8,7 +8,7 @@ GET /stats          counts the uploads (in Redis) and the runs of the migration 
 import os
 import re
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -67,7 +67,9 @@ def work() -> None:
     while True:
         # A job stays in the queue until it is done, so that it survives a crash.
         if name := REDIS.brpoplpush("queue", "queue", timeout=5):
-            sql("update products set size = %s where name = %s", (UPLOADS / name).stat().st_size, name)
+            # A restore of the uploads can leave a job without its file.
+            with suppress(FileNotFoundError):
+                sql("update products set size = %s where name = %s", (UPLOADS / name).stat().st_size, name)
             REDIS.lrem("queue", 1, name)
 
 

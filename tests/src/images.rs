@@ -145,6 +145,13 @@ pub fn database(name: &str) -> Result<PathBuf> {
     made_once("example/make-database", &format!("database-{name}"), |make| make.arg(name))
 }
 
+/// Returns the archive of `example-postgres:1` with its volume where the official image has it.
+pub fn postgres_like_official() -> Result<PathBuf> {
+    made_once("example/make-database", "official-postgres", |make| {
+        make.arg("postgres").env("DATA", "/var/lib/postgresql/data")
+    })
+}
+
 /// Returns the archive of `example-python:1`, which `make-python` creates once.
 pub fn python() -> Result<PathBuf> {
     made_once("example/make-python", "python", |make| make)

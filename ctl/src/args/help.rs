@@ -12,9 +12,28 @@ const SYNTAX_EXAMPLES: &str = include_str!("examples-syntax.txt");
 /// How many examples of its subcommands a command shows.
 const GROUP_EXAMPLES_MAX: usize = 4;
 
+/// The commands that the handbook relies on, in its order. The help starts with them.
+const COMMON: [&str; 12] = [
+    "swarm init",
+    "stack deploy",
+    "stack logs",
+    "exec",
+    "node add",
+    "status",
+    "stack follow",
+    "stack env",
+    "stack rollback",
+    "service scale",
+    "stack restore",
+    "node reboot",
+];
+
 /// The top-level commands by topic, in the order of the help.
 pub(crate) const TOPICS: [(&str, &[&str]); 7] = [
-    ("Workloads", &["stack", "service", "job", "network", "route", "cert", "dns", "secret", "config"]),
+    (
+        "Workloads",
+        &["stack", "service", "job", "volume", "network", "route", "cert", "dns", "secret", "config"],
+    ),
     ("Cluster", &["status", "alert", "dashboard", "swarm", "node", "events", "registry", "user", "context"]),
     ("Containers on any node", &["exec", "logs", "attach", "top", "stats", "cp", "port-forward"]),
     (
@@ -48,7 +67,7 @@ pub(crate) const TOPICS: [(&str, &[&str]); 7] = [
             "history", "rmi", "login", "logout",
         ],
     ),
-    ("This node", &["daemon", "info", "version", "system", "volume", "plugin"]),
+    ("This node", &["daemon", "info", "version", "system", "plugin"]),
     ("Development and setup", &["up", "down", "completion", "man"]),
 ];
 
@@ -90,13 +109,15 @@ fn only_run() -> Command {
 fn with_topics(command: Command) -> Command {
     let styles = command.get_styles();
     let (header, literal) = (styles.get_header(), styles.get_literal());
-    let width = command.get_subcommands().map(|inner| inner.get_name().len()).max().unwrap_or(0);
+    let sections = [("Common commands", &COMMON[..])].into_iter().chain(TOPICS);
+    let width = sections.clone().flat_map(|(_, names)| names).map(|name| name.len()).max().unwrap_or(0);
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
-    for (topic, names) in TOPICS {
+    for (topic, names) in sections {
         template += &format!("\n{header}{topic}:{header:#}\n");
-        for inner in names.iter().filter_map(|name| command.find_subcommand(name)) {
+        for name in names {
+            let Some(inner) = name.split(' ').try_fold(&command, Command::find_subcommand) else { continue };
             let about = inner.get_about().map(ToString::to_string).unwrap_or_default();
-            template += &format!("  {literal}{:width$}{literal:#}  {about}\n", inner.get_name());
+            template += &format!("  {literal}{name:width$}{literal:#}  {about}\n");
         }
     }
     template += &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}");
@@ -188,6 +209,21 @@ mod tests {
         for command in root.get_subcommands() {
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
             assert!(help.contains("Examples:\n  shoal "), "{} has no example", command.get_name());
+        }
+    }
+
+    #[test]
+    fn the_help_starts_with_commands_that_the_handbook_runs() {
+        let pages = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/handbook")).unwrap();
+        let handbook: String =
+            pages.map(|page| std::fs::read_to_string(page.unwrap().path()).unwrap()).collect();
+        let help = with_topics(Cli::command()).render_help().to_string();
+        let lines =
+            help.lines().skip_while(|line| !line.starts_with("  ")).take_while(|line| !line.is_empty());
+        let names: Vec<&str> = lines.filter_map(|line| line.trim().split("  ").next()).collect();
+        assert_eq!(names, COMMON);
+        for name in names {
+            assert!(handbook.contains(&format!("$ shoal {name}")), "{name}");
         }
     }
 

@@ -51,6 +51,7 @@ mod failover;
 mod faults;
 mod forwarding;
 mod git;
+mod handbook;
 mod health;
 mod histories;
 mod hooks;

@@ -18,7 +18,7 @@ mkdir -p data /var/lib/shoal /run/sshd /run/systemd/system /root/.ssh
 mount --bind data /var/lib/shoal
 mount --make-rshared /
 
-# Logs the calls that change something, and runs the unit's ExecStart.
+# Logs the calls that change something, and runs the unit's ExecStart. A reboot stops the daemon and its containers, and starts it.
 rm -f /usr/bin/systemctl
 cat >/usr/bin/systemctl <<'SCRIPT'
 #!/bin/sh
@@ -30,6 +30,11 @@ is_running() { ! flock -n /run/daemon.lock true; }
 case $1 in
   is-enabled) echo enabled; exit ;;
   is-active) [ "${2%.service}" = shoal ] && is_running; exit ;;
+  is-system-running) [ ! -e /run/stopping ] || echo stopping; exit ;;
+  reboot)
+    setsid sh -c 'touch /run/stopping; systemctl stop shoal; shoal daemon --stop-containers; rm /run/stopping; systemctl start shoal' \
+      </dev/null >>/run/daemon.log 2>&1 &
+    exit ;;
   show) is_running && cat /run/daemon.pid; exit ;;
   daemon-reload | enable | preset | start | restart | stop) echo "$*" >>/run/systemctl.log ;;
   *) exit 1 ;;
@@ -40,6 +45,7 @@ esac
 case $1 in restart | start)
   ! is_running || exit 0
   daemon=$(sed -sn 's/^ExecStart=//p' /etc/systemd/system/shoal.service /usr/lib/systemd/system/shoal.service 2>/dev/null | head -n1)
+  export SHOAL_REBOOT_COMMAND='systemctl reboot' NOTIFY_SOCKET=/run/notify
   setsid flock -o /run/daemon.lock sh -c "echo \$\$ >/run/daemon.pid; exec $daemon --image-gc-high-threshold=100 \
     --disk-pressure-threshold=100" </dev/null >>/run/daemon.log 2>&1 &
   until shoal info >/dev/null 2>&1; do
