@@ -99,6 +99,12 @@ class Guest:
         self.cut_power()
         self.power_on()
 
+    def reinstall(self):
+        """Starts again from the empty image."""
+        self.cut_power()
+        run("cp", "--sparse=always", self.image / "disk.raw", self.disk)
+        self.power_on()
+
     def sh(self, script, check=True):
         command = f"set -eo pipefail; {script}"
         return run("ssh", *self.ssh_options, f"root@{self.address}", command, check=check)

@@ -9,6 +9,7 @@ from pathlib import Path
 import architectures
 import bridges
 import dashboard
+import handbook
 import installation
 import kernel
 import neighbors
@@ -18,6 +19,7 @@ import sources
 from rig import Rig
 
 SCENARIOS = [
+    handbook.three_commands_go_from_empty_servers_to_https,
     installation.the_install_script_checks_the_digest_and_installs_the_deb,
     bridges.a_network_from_before_the_cluster_is_local,
     installation.a_stack_goes_from_source_to_https,
@@ -37,6 +39,7 @@ SCENARIOS = [
     architectures.a_build_runs_on_a_node_of_its_platform,
     architectures.the_arm64_node_leaves,
     bridges.local_networks_are_linux_bridges,
+    handbook.uploads_move_to_nfs_and_replicas_spread,
     reboots.a_service_writes_to_an_nfs_volume,
     reboots.a_reboot_stops_containers_before_the_network_and_restarts_them,
     rolling_reboots.two_services_run_on_both_servers,
