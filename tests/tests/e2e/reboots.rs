@@ -19,7 +19,7 @@ fn script(cluster: &TestCluster, name: &str, content: &str) -> Result<PathBuf> {
 }
 
 /// Returns a `shoal` whose daemon takes each SIGTERM for a shutdown under systemd. Its reboot command only creates a file.
-fn under_systemd(cluster: &TestCluster) -> Result<PathBuf> {
+pub(crate) fn under_systemd(cluster: &TestCluster) -> Result<PathBuf> {
     script(cluster, "systemctl", "echo stopping")?;
     let (dir, shoal) = (cluster.dir(), program()?);
     let (dir, shoal) = (dir.display(), shoal.display());

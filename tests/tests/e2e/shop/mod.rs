@@ -2,8 +2,10 @@
 
 pub(crate) mod fixture;
 pub(crate) mod gitea;
+mod ledger;
 mod pushes;
 mod releases;
+mod year;
 
 use anyhow::{Context, Result, ensure};
 use fixture::{SERVICES, Shop};
