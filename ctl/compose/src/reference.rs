@@ -14,8 +14,8 @@ const HEAD: &str = "# Compose keys
 This page lists every key that `shoal stack deploy` recognizes, in its long syntax. The keys mean what the Compose
 specification defines, and its short forms work too. Shoal's own keys start with `x-`, except `deploy.autoscale`. One that is
 misplaced or misspelled is an error, as is any unknown key without `x-`. Other `x-` keys are ignored. See
-[Stacks](../guides/stacks.md) for how files are merged and deployed. Unlike in Compose, a service without `restart` is restarted
-after a failure, and after any exit unless it [runs once](../guides/stacks.md#run-a-service-once).
+[Stacks](stacks.md) for how files are merged and deployed. Unlike in Compose, a service without `restart` is restarted
+after a failure, and after any exit unless it [runs once](stacks.md#run-a-service-once).
 ";
 
 /// A file with every section that has keys of its own. The test fails if the parser knows another one.
