@@ -1,4 +1,4 @@
-# A plain Compose file, with no key that is specific to Shoal or Swarm. See docs/guides/from-compose.md.
+# A plain Compose file, with no key that is specific to Shoal or Swarm. See docs/reference/migration.md.
 x-app: &app
   build: .
   init: true
