@@ -8,7 +8,7 @@ use tests::{
     images,
 };
 
-const GUIDE: &str = include_str!("../../../../docs/guides/databases.md");
+const GUIDE: &str = include_str!("../../../../docs/reference/databases.md");
 /// The step runs in each release, as it does when an edit of the Compose file changes the application's image.
 const COMPOSE: &str = r#"
 x-client: &client
