@@ -14,7 +14,7 @@ use tests::{
     images,
 };
 
-const GUIDE: &str = include_str!("../../../docs/operations/disaster-recovery.md");
+const GUIDE: &str = include_str!("../../../docs/reference/disaster-recovery.md");
 
 /// Returns the concatenated code blocks of one language.
 fn blocks(page: &str, language: &str) -> String {
