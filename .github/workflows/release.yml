@@ -79,11 +79,11 @@ jobs:
         run: |
           tag=$GITHUB_REF_NAME
           url=$GITHUB_SERVER_URL/$GH_REPO/releases/download/$tag
-          docs=$GITHUB_SERVER_URL/$GH_REPO/blob/$tag/docs/operations
+          docs=$GITHUB_SERVER_URL/$GH_REPO/blob/$tag/docs/reference
           gh release create "$tag" ./* --verify-tag --title "Shoal ${tag#v}" --notes-file - <<NOTES
           Install as root:
 
               curl -fsSL $url/install.sh | sh -s $url
 
-          See the [tested systems]($docs/install.md#requirements) and the [upgrade notes]($docs/upgrades.md).
+          See the [tested systems]($docs/install.md#requirements) and the [upgrade notes]($docs/install.md#upgrade).
           NOTES
