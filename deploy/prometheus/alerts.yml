@@ -1,4 +1,4 @@
-# Prometheus alert rules for one cluster, scraped as the job "shoal". See docs/operations/monitoring.md.
+# Prometheus alert rules for one cluster, scraped as the job "shoal". See docs/reference/monitoring.md.
 groups:
   - name: shoal
     rules:

@@ -8,7 +8,7 @@ use tests::docker_clients::library;
 const RULES: &str = include_str!("../../../deploy/prometheus/alerts.yml");
 /// Generated from a running cluster, and checked by the `metrics` tests.
 const METRICS: &str = include_str!("../../../docs/reference/metrics.md");
-const GUIDE: &str = include_str!("../../../docs/operations/monitoring.md");
+const GUIDE: &str = include_str!("../../../docs/reference/monitoring.md");
 
 #[test]
 fn the_alert_rules_name_existing_metrics_and_pass_promtool() -> Result<()> {

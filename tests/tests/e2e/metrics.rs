@@ -39,7 +39,7 @@ const REFERENCE_HEAD: &str = "# Metrics
 <!-- Generated from a running cluster by `SHOAL_WRITE=1 cargo test -p tests --test e2e metrics::`, as root. Do not edit. -->
 
 A daemon that is started with `--metrics-addr` serves these metrics at `/metrics`; see
-[Monitoring](../operations/monitoring.md). The names are those of Docker, cAdvisor and the Prometheus clients, so existing
+[Monitoring](monitoring.md). The names are those of Docker, cAdvisor and the Prometheus clients, so existing
 dashboards work. Only managers serve `swarm_manager_*`. Each `container_*` series also has the labels `id`, `name` and
 `image`, and one `container_label_*` for each label of the container.
 

@@ -6,7 +6,7 @@ use proto::model::alert::{Incident, Notification, NotifiedAlert};
 use ring::hmac;
 use serde_json::{Value, json};
 
-/// Returns the body. Receivers depend on its fields, which `docs/operations/monitoring.md` lists.
+/// Returns the body. Receivers depend on its fields, which `docs/reference/monitoring.md` lists.
 pub(super) fn body(notification: &Notification) -> Value {
     let incident = |incident: &Incident| {
         json!({
