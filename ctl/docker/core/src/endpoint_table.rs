@@ -8,7 +8,7 @@ const HEAD: &str = "# Docker API
 <!-- Generated from the routing table by `SHOAL_WRITE=1 cargo test -p docker-core reference`. Do not edit. -->
 
 This page lists the endpoints of the Docker Engine API and how far Shoal supports each. An unsupported endpoint responds with
-status 501 and the note shown here. See [Docker clients](../guides/docker-clients.md) for how to connect.
+status 501 and the note shown here. See [Docker clients](docker.md) for how to connect.
 
 | Endpoint | Supported | Note |
 | --- | --- | --- |
