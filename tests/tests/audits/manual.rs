@@ -117,17 +117,13 @@ fn the_readme_is_under_10_kb_and_links_to_the_index() -> Result<()> {
 }
 
 #[test]
-fn guides_are_under_10_kb() -> Result<()> {
-    let guides = ["docs/getting-started.md", "docs/guides", "docs/operations"];
-    let (root, mut large) = (root()?, Vec::new());
-    for path in pages()?.into_keys() {
-        if guides.iter().any(|guide| path.starts_with(root.join(guide)))
-            && fs::metadata(&path)?.len() >= 10_000
-        {
-            large.push(path);
-        }
-    }
-    ensure!(large.is_empty(), "move rules and limits to docs/reference from {large:#?}");
+fn the_handbook_has_at_most_ten_pages_and_50_kb() -> Result<()> {
+    let files = fs::read_dir(root()?.join("docs/handbook"))?;
+    let sizes = files.map(|file| Ok(file?.metadata()?.len())).collect::<Result<Vec<u64>>>()?;
+    ensure!(
+        sizes.len() <= 10 && sizes.iter().sum::<u64>() <= 50_000,
+        "move rules to docs/reference: {sizes:?}"
+    );
     Ok(())
 }
 
@@ -135,14 +131,15 @@ fn guides_are_under_10_kb() -> Result<()> {
 fn the_index_links_to_every_page() -> Result<()> {
     let (pages, index) = (pages()?, root()?.join("docs/README.md"));
     let exempt = [root()?.join("README.md"), index.clone()];
-    let indexes = [index, root()?.join("docs/reference/cli.md")];
+    let indexes = ["README.md", "handbook/README.md", "design/README.md", "reference/cli.md"]
+        .map(|page| index.with_file_name(page));
     let linked: BTreeSet<PathBuf> = indexes
         .iter()
         .flat_map(|index| pages[index].links.iter().filter_map(|link| resolve(index, link).0))
         .collect();
     let missing: Vec<_> =
         pages.keys().filter(|path| !exempt.contains(*path) && !linked.contains(*path)).collect();
-    ensure!(missing.is_empty(), "docs/README.md does not link to {missing:#?}");
+    ensure!(missing.is_empty(), "no index links to {missing:#?}");
     Ok(())
 }
 

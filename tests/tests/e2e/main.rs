@@ -55,7 +55,6 @@ mod handbook;
 mod health;
 mod histories;
 mod hooks;
-mod https_guide;
 mod idle;
 mod image_distribution;
 mod image_tags;
