@@ -88,6 +88,15 @@ impl Context {
     }
 }
 
+/// What a repeated `swarm init` needs to recognize the cluster that it may complete.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PendingInit {
+    /// The ID of the cluster's first node.
+    pub node: String,
+    /// The options that created the cluster.
+    pub options: String,
+}
+
 /// Says what is wrong with contexts.
 #[derive(Debug, thiserror::Error)]
 pub enum ContextError {
@@ -200,6 +209,15 @@ impl Contexts {
         if updated == stored || stored.hosts != used.hosts { Ok(()) } else { self.save(&updated) }
     }
 
+    /// Adds an address to those that a context was created with.
+    pub fn add_host(&self, name: &Name, host: String) -> Result<(), ContextError> {
+        let mut context = self.find(name.as_str())?;
+        if !context.hosts.contains(&host) {
+            context.hosts.push(host);
+        }
+        self.save(&context)
+    }
+
     /// Stores a cluster's backup key, and returns its path. The file outlives the context, and no other cluster replaces it.
     pub fn save_backup_key(
         &self,
@@ -211,14 +229,15 @@ impl Contexts {
         self.write(&path, format!("{key}\n").as_bytes()).map(|()| path)
     }
 
-    /// Returns the options of a `swarm init` that may have created a cluster, but has not saved this context yet.
-    pub fn pending_init(&self, name: &Name) -> Option<String> {
-        fs::read_to_string(self.pending_path(name)).ok()
+    /// Returns the record of a `swarm init` that has created a cluster, but has not saved this context yet.
+    pub fn pending_init(&self, name: &Name) -> Option<PendingInit> {
+        serde_json::from_slice(&fs::read(self.pending_path(name)).ok()?).ok()
     }
 
-    /// Records the options of a `swarm init` before it creates a cluster.
-    pub fn begin_init(&self, name: &Name, options: &str) -> Result<(), ContextError> {
-        self.write(&self.pending_path(name), options.as_bytes())
+    /// Stores that record.
+    pub fn begin_init(&self, name: &Name, pending: &PendingInit) -> Result<(), ContextError> {
+        let path = self.pending_path(name);
+        self.write(&path, &serde_json::to_vec(pending).map_err(|error| failed(&path)(error.into()))?)
     }
 
     /// Removes that record.

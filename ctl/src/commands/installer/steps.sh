@@ -207,7 +207,9 @@ start_daemon() { # start|restart
 source_address() { ip route get "$1" | sed -n 's/.* src \([^ ]*\).*/\1/p'; }
 
 # Like source_address, but prints nothing on a host with one address, which the daemon detects and follows when it changes.
-chosen_address() { [ "$(ip -o address show scope global | wc -l)" -lt 2 ] || source_address "$1"; }
+chosen_address() { # -4|-6 ADDRESS
+  [ "$(ip "$1" -o address show scope global | wc -l)" -lt 2 ] || source_address "$2"
+}
 
 join_cluster() { # TOKEN ARGUMENT...
   export SHOAL_JOIN_TOKEN="$1"

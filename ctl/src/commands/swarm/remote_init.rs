@@ -9,7 +9,7 @@ use crate::{
         context,
         installer::{Destination, InstallError, Installer, Shell, Source},
     },
-    contexts::Contexts,
+    contexts::{Contexts, PendingInit},
     error::CliError,
     host::Host,
     output::quote,
@@ -21,7 +21,10 @@ use proto::{
         RotateUserTokenRequest, UserSpec,
     },
 };
-use std::{env, net::SocketAddr};
+use std::{
+    env,
+    net::{IpAddr, SocketAddr},
+};
 use tonic::{Code, Status};
 
 /// One run of the command.
@@ -84,11 +87,13 @@ impl Setup<'_> {
     ) -> Result<bool, CliError> {
         let facts = shell.probe().await.map_err(self.failed())?;
         if let Some(node) = facts.node {
-            return match self.contexts.pending_init(&self.name) {
-                Some(options) if options == self.options() => Ok(false),
-                Some(_) => Err(self.failed()(InstallError::OtherOptions)),
-                None => Err(self.failed()(InstallError::InCluster(node))),
-            };
+            let pending = self.contexts.pending_init(&self.name).filter(|pending| pending.node == node);
+            let pending = pending.ok_or(InstallError::InCluster(node)).map_err(self.failed())?;
+            if pending.options != self.options() {
+                return Err(self.failed()(InstallError::OtherOptions));
+            }
+            shell.run("start the daemon", &["start_daemon", "start"]).await.map_err(self.failed())?;
+            return Ok(false);
         }
         // The context's cluster may live on without this server.
         self.contexts.check_free(&self.name)?;
@@ -99,23 +104,23 @@ impl Setup<'_> {
         // Of several addresses, the host advertises the one that ssh reached, or behind NAT that of its default route.
         if request.advertise_addr.is_empty() && request.listen_addr.is_empty() && !facts.has_advertise_addr {
             let addrs = tokio::net::lookup_host((self.host.as_str(), 0)).await.into_iter().flatten();
-            if let Some(addr) = addrs.min_by_key(SocketAddr::is_ipv6) {
-                let step = ["chosen_address", &addr.ip().to_string()];
-                request.advertise_addr =
-                    shell.run("choose an address", &step).await.map_err(self.failed())?;
+            // A loopback address is a tunnel.
+            if let Some(addr) = addrs.filter(|addr| !addr.ip().is_loopback()).min_by_key(SocketAddr::is_ipv6)
+            {
+                let step =
+                    ["chosen_address", if addr.is_ipv4() { "-4" } else { "-6" }, &addr.ip().to_string()];
+                let chosen = shell.run("choose an address", &step).await.map_err(self.failed())?;
+                if chosen.parse::<IpAddr>().is_ok() {
+                    request.advertise_addr = chosen;
+                }
             }
         }
         Ok(true)
     }
 
     async fn create(&self, client: &Client, request: InitRequest) -> Result<(), CliError> {
-        self.contexts.begin_init(&self.name, &self.options())?;
-        let Err(status) = client.node().init(request).await else { return Ok(()) };
-        // After a lost connection the cluster may exist, and a repeated command must recognize it.
-        if matches!(status.code(), Code::InvalidArgument | Code::FailedPrecondition) {
-            self.contexts.end_init(&self.name)?;
-        }
-        Err(CliError::node(status))
+        let node = client.node().init(request).await.map_err(CliError::node)?.into_inner().node_id;
+        Ok(self.contexts.begin_init(&self.name, &PendingInit { node, options: self.options() })?)
     }
 
     /// Saves the backup key and an admin's context, and selects the context.
@@ -135,7 +140,6 @@ impl Setup<'_> {
         let saved = enrolled.map_err(InstallError::NoContext).map_err(self.failed())?;
         self.contexts.save(&saved)?;
         self.contexts.choose(self.name.as_str())?;
-        self.contexts.end_init(&self.name)?;
 
         init::report_settings(self.session, client, self.args).await?;
         printer.data(format!(
@@ -148,6 +152,7 @@ impl Setup<'_> {
             quote::escaped(&saved.user),
             key_file.display()
         ))?;
+        self.contexts.end_init(&self.name)?;
         context::in_use(self.session, &self.contexts).map(drop)
     }
 

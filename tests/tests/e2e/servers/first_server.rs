@@ -1,9 +1,10 @@
 //! `swarm init ssh://HOST` from a laptop that runs no daemon.
 
-use super::site::Site;
+use super::{PUBLIC, one_to_one_nat, site::Site};
 use anyhow::{Result, ensure};
 
 const INIT: &str = "USER=eve shoal swarm init ssh://prod";
+const BLOCK: &str = "nft 'table ip cloud { chain firewall { type filter hook forward priority 0; tcp dport 2377 reject with tcp reset; }; }'";
 const HOST_STATE: &str =
     "cat /run/systemctl.log; shoal user ls -q; shoal swarm audit | wc -l; ls -A /usr/local";
 
@@ -23,14 +24,13 @@ fn a_laptop_creates_a_cluster_although_its_first_attempt_fails() -> Result<()> {
         &["Installing shoal", "`nowhere` is neither"],
     )?;
 
-    site.router.sh(
-        "nft 'table ip cloud { chain firewall { type filter hook forward priority 0; tcp dport 2377 reject with tcp reset; }; }'",
-    )?;
+    site.router.sh(BLOCK)?;
     laptop.expect(INIT, 1, &["is already installed", "run this command again", "10.0.1.10:2377"])?;
     let key = server.sh("shoal swarm backup key")?;
     ensure!(laptop.sh("cat ~/.config/shoal/contexts/prod-*.backup-key")? == key);
     site.router.sh("nft delete table ip cloud")?;
     laptop.expect(&format!("{INIT} --autolock"), 1, &["with other options"])?;
+    server.sh("systemctl stop shoal")?;
     laptop.expect(INIT, 0, &["Node one (", "the context prod, as the admin eve", ".backup-key"])?;
     laptop.expect("shoal node inspect -f '{{.ManagerStatus.Addr}}' one", 0, &["10.0.1.10:2377"])?;
     ensure!(laptop.sh("stat -c %a ~/.config/shoal/contexts/* | uniq")? == "600\n");
@@ -51,4 +51,36 @@ fn a_laptop_creates_a_cluster_although_its_first_attempt_fails() -> Result<()> {
             && keys.lines().count() == 2
     );
     Ok(())
+}
+
+#[test]
+fn an_abandoned_attempt_does_not_adopt_a_later_cluster() -> Result<()> {
+    let site = Site::start()?;
+    let (laptop, server) = (site.laptop()?, site.server("one", &["10.0.1."])?);
+    site.router.sh(BLOCK)?;
+    laptop.expect("shoal swarm init ssh://10.0.1.10", 1, &["run this command again"])?;
+    site.router.sh("nft delete table ip cloud")?;
+    server.sh("shoal swarm leave --force; shoal swarm init")?;
+    laptop.expect("shoal swarm init ssh://10.0.1.10", 1, &["is already in a cluster"])
+}
+
+#[test]
+fn behind_nat_the_context_outlives_the_first_manager() -> Result<()> {
+    let site = Site::start()?;
+    let laptop = site.laptop()?;
+    let [one, _two] = &[site.server("one", &["10.0.1."])?, site.server("two", &["10.0.2."])?];
+    one_to_one_nat(&site, ["10.0.1.10", "10.0.2.10"], false)?;
+    site.router.sh("nft add rule ip cloud firewall iifname laptop ct status ! dnat reject")?;
+    laptop.sh(&format!(
+        "shoal swarm init ssh://{}; shoal node add --role manager ssh://{}",
+        PUBLIC[0], PUBLIC[1]
+    ))?;
+    one.sh("shoal node demote one")?;
+    laptop.wait_for(
+        "shoal node ls --filter role=manager --format '{{.Hostname}} {{.ManagerStatus}}'",
+        0,
+        &["two Leader"],
+    )?;
+    one.sh("systemctl stop shoal")?;
+    laptop.expect("shoal node ls", 0, &["two"])
 }

@@ -11,7 +11,9 @@ use crate::{
         cluster_support,
         installer::{Destination, Facts, InstallError, Installer, Shell, Source},
     },
+    contexts::Contexts,
     error::CliError,
+    host::Host,
     output::quote,
     parse::choice,
 };
@@ -93,6 +95,7 @@ impl Addition<'_> {
             self.join(&facts).await?;
         }
         let node = self.wait_until_ready().await?;
+        self.record_public_address(&node).await?;
         let checked = self.check_data_path(&node.id).await;
         // A repeated command makes no offer, and two managers are worse than one.
         if let Some(offer) = offer {
@@ -104,6 +107,23 @@ impl Addition<'_> {
 
     async fn probe(&mut self) -> Result<Facts, CliError> {
         self.shell.probe().await.map_err(failed(self.args))
+    }
+
+    async fn host_addrs(&self) -> Vec<IpAddr> {
+        let addrs = tokio::net::lookup_host((self.name.as_str(), 0)).await;
+        addrs.into_iter().flatten().map(|addr| addr.ip()).collect()
+    }
+
+    /// Adds the ssh host to the context if the cluster knows the node by another address, as behind NAT. The context would
+    /// otherwise learn only private addresses, and be lost with the first server. A worker may be promoted later.
+    async fn record_public_address(&self, node: &Node) -> Result<(), CliError> {
+        let Host::Cluster(context) = &self.session.host else { return Ok(()) };
+        let known = node.status.as_ref().and_then(|status| status.addr.parse::<IpAddr>().ok());
+        let is_known = self.host_addrs().await.into_iter().any(|addr| Some(addr) == known);
+        match pki::transport::manager_addr(&self.name) {
+            Ok(addr) if !is_known => Ok(Contexts::usual().add_host(&context.name, addr)?),
+            _ => Ok(()),
+        }
     }
 
     /// Checks that an existing node belongs to this cluster and matches the options.
@@ -129,8 +149,7 @@ impl Addition<'_> {
     /// Joins at the first manager that the host can reach.
     async fn join(&mut self, facts: &Facts) -> Result<(), CliError> {
         let role = self.role.unwrap_or(Role::Worker);
-        let host = tokio::net::lookup_host((self.name.as_str(), 0)).await.into_iter().flatten();
-        let host: Vec<IpAddr> = host.map(|addr| addr.ip()).collect();
+        let host = self.host_addrs().await;
         let (mut errors, mut managers) = (Vec::new(), Vec::new());
         while errors.len() < managers.len().max(1) {
             // A failed attempt may have used its token.
