@@ -156,6 +156,32 @@ async fn two_processes_exchange_small_and_jumbo_packets() {
 }
 
 #[tokio::test]
+async fn a_burst_arrives_as_the_datagrams_that_were_sent() {
+    let (host, a, b) = (Namespace::new(), Node::new(1), Node::new(2));
+    let _devices = (a.start(&host, b.peer()).await, b.start(&host, a.peer()).await);
+    assert_reaches(&a, &b, 1).await;
+    let (sender, receiver) = (a.bind(), b.bind());
+    // The receiver finds the whole burst in its socket, and merges it.
+    let pid = nix::unistd::Pid::from_raw(b.pid().await);
+    nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGSTOP).unwrap();
+    let sent: Vec<Vec<u8>> =
+        (0..30).map(|index| vec![index; if index % 7 == 6 { 33 } else { 1000 }]).collect();
+    for datagram in &sent {
+        sender.send_to(datagram, receiver.local_addr().unwrap()).unwrap();
+    }
+    nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGCONT).unwrap();
+    let (mut received, mut buffer) = (Vec::new(), [0; 2000]);
+    until(async || {
+        while let Ok(length) = receiver.recv(&mut buffer) {
+            received.push(buffer[..length].to_vec());
+        }
+        received.len() >= sent.len()
+    })
+    .await;
+    assert_eq!(received, sent);
+}
+
+#[tokio::test]
 async fn a_process_outlives_its_handle_and_is_adopted() {
     let (host, a, b) = (Namespace::new(), Node::new(1), Node::new(2));
     drop((a.start(&host, b.peer()).await, b.start(&host, a.peer()).await));

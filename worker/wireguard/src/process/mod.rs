@@ -3,6 +3,7 @@
 //! It parses packets from anyone, so it opens its sockets and its link first, and then runs as an unprivileged user in an empty
 //! root directory and an empty network namespace. The key and the peers arrive over the control socket.
 
+mod coalesce;
 mod control;
 mod sandbox;
 mod tun;
