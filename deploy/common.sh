@@ -187,3 +187,21 @@ use_dockerd() {
   fi
   PATH=$dir/sbin:$dir/bin:$PATH:/usr/sbin
 }
+
+# Puts Kubernetes, Nomad and their container engines on the PATH for the benchmarks, without installing a service.
+use_orchestrators() {
+  local dir
+  use_dockerd
+  dir=$(target_dir)/orchestrators
+  if [ ! -e "$dir/complete" ]; then
+    install_micromamba || die "cannot fetch Kubernetes and Nomad: install micromamba"
+    rm -rf "$dir"
+    conda_install "$dir/conda" kubernetes-{server,node,client}=1.34.3 cni-plugins=1.3.0 nomad=1.11.3
+    # conda-forge's etcd is older than Kubernetes supports.
+    unshare --mount mmdebstrap --quiet --variant=extract --include=etcd-server,containerd trixie "$dir/root"
+    cp -L "$dir"/root/usr/bin/{etcd,ctr} "$dir/conda/bin"
+    rm -rf "$dir/root"
+    touch "$dir/complete"
+  fi
+  PATH=$dir/conda/bin:$PATH
+}

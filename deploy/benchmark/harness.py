@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import json
 import os
 import signal
 import sys
@@ -30,7 +31,11 @@ class IsolatedCluster(Cluster):
 
 
 def arguments(
-    mode: str, numbers: dict[str, tuple[int, int]], measures: Collection[str], flags: Collection[str] = ()
+    mode: str,
+    numbers: dict[str, tuple[int, int]],
+    measures: Collection[str],
+    flags: Collection[str] = (),
+    systems: Collection[str] = (),
 ) -> argparse.Namespace:
     """Parses the command line. `numbers` has each numeric option with its default and its minimum."""
     parser = argparse.ArgumentParser(prog=f"bench --{mode}", add_help=False)
@@ -41,11 +46,14 @@ def arguments(
         parser.add_argument(f"--{option}", type=int, default=default)
     for flag in flags:
         parser.add_argument(f"--{flag}", action="store_true")
-    parser.add_argument("--only", type=lambda text: text.split(","), default=list(measures))
+    lists = {"only": ("benchmark", measures)} | ({"systems": ("system", systems)} if systems else {})
+    for option, (_, known) in lists.items():
+        parser.add_argument(f"--{option}", type=lambda text: text.split(","), default=list(known))
     parser.add_argument("--output")
     given = parser.parse_args()
-    if unknown := [name for name in given.only if name not in measures]:
-        parser.error(f"unknown benchmark {', '.join(unknown)}: choose from {', '.join(measures)}")
+    for option, (noun, known) in lists.items():
+        if unknown := [name for name in getattr(given, option) if name not in known]:
+            parser.error(f"unknown {noun} {', '.join(unknown)}: choose from {', '.join(known)}")
     for option, (_, minimum) in numbers.items():
         if (value := getattr(given, option.replace("-", "_"))) < minimum:
             parser.error(f"--{option} {value}: use {minimum} or more")
@@ -58,6 +66,16 @@ def unwind_on_signals() -> None:
         signal.signal(number, signal.default_int_handler)
 
 
+@contextlib.contextmanager
+def uninterrupted() -> Iterator[None]:
+    """Defers Ctrl-C, SIGTERM and SIGHUP, so that a cleanup is not left half done."""
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
 def write_random(path: Path, megabytes: int) -> None:
     """Writes a file of incompressible data."""
     with path.open("wb") as file:
@@ -65,10 +83,12 @@ def write_random(path: Path, megabytes: int) -> None:
             file.write(os.urandom(MB))
 
 
-def pack_image(given: argparse.Namespace, archive: Path, name: str, *layers: Path) -> None:
+def pack_image(
+    given: argparse.Namespace, archive: Path, name: str, *layers: Path, command: Collection[str] = ()
+) -> None:
     """Packs busybox and these directories into an OCI archive."""
     config = archive.with_suffix(".json")
-    config.write_text('{"Env":["PATH=/bin"]}')
+    config.write_text(json.dumps({"Env": ["PATH=/bin"]} | ({"Cmd": list(command)} if command else {})))
     pack = f"{given.repository}/deploy/example/pack-oci"
     run(pack, str(archive), name, str(config), given.base_layer, *map(str, layers))
 

@@ -1,6 +1,7 @@
 """Runs daemons in new namespaces, without an external network, and removes what they leave behind."""
 
 import contextlib
+import ctypes
 import os
 import shutil
 import signal
@@ -14,6 +15,9 @@ from cluster import CallFailed, wait
 from images_cluster import run
 
 CGROUPS = Path("/sys/fs/cgroup")
+# os.unshare and os.setns need Python 3.12.
+LIBC, CLONE_NEWNET = ctypes.CDLL(None, use_errno=True), 0x40000000
+UNSHARE = ("unshare", "--net", "--pid", "--fork", "--mount-proc")
 # Replaces the host's configuration file. Like dockerd, the daemon then ignores how full the disk is.
 SHOAL_CONFIG = "image-gc-high-threshold = 100\ndisk-pressure-threshold = 100\n"
 # Process 1 of a daemon's namespaces. dockerd, containerd and buildah use the hidden directories whatever
@@ -105,10 +109,14 @@ def isolated_shoal(scratch: Path, program: str) -> Iterator[Engine]:
             remove_shoal_cgroups(data / "engine-id")
 
 
-@contextlib.contextmanager
-def namespaces(log: Path, *daemon: str) -> Iterator[int]:
+def namespaces(log: Path, *daemon: str) -> contextlib.AbstractContextManager[int]:
     """Runs a daemon in new network, mount and PID namespaces, and provides the PID of their init process."""
-    command = ("unshare", "--net", "--pid", "--fork", "--mount-proc", "sh", "-ec", INIT, "init", *daemon)
+    return init_process(log, *UNSHARE, "sh", "-ec", INIT, "init", *daemon)
+
+
+@contextlib.contextmanager
+def init_process(log: Path, *command: str) -> Iterator[int]:
+    """Runs a command that ends in UNSHARE, and provides the PID of its child once that has printed a line."""
     pipe = subprocess.PIPE
     with (
         log.open("wb") as file,
@@ -116,13 +124,36 @@ def namespaces(log: Path, *daemon: str) -> Iterator[int]:
     ):
         if not (unshare.stdout and unshare.stdout.readline()):
             raise CallFailed(f"cannot create namespaces: {last_line(log)}")
-        init = int(Path(f"/proc/{unshare.pid}/task/{unshare.pid}/children").read_text())
+        init = only_child(unshare.pid)
         try:
             yield init
         finally:
             # The kernel then kills the namespace's other processes, and unshare exits after the last.
             os.kill(init, signal.SIGKILL)
             unshare.wait()
+
+
+def only_child(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/task/{pid}/children").read_text())
+
+
+def leave_network() -> None:
+    """Moves this process, and thereby all that it starts, to a network namespace with only loopback."""
+    if LIBC.unshare(CLONE_NEWNET):
+        raise OSError(ctypes.get_errno(), "cannot create a network namespace")
+    run("ip", "link", "set", "lo", "up")
+
+
+@contextlib.contextmanager
+def in_network(namespace: str) -> Iterator[None]:
+    """Moves this thread to the network namespace at this path, and back."""
+    with open("/proc/thread-self/ns/net") as own, open(namespace) as other:
+        try:
+            if LIBC.setns(other.fileno(), CLONE_NEWNET):
+                raise OSError(ctypes.get_errno(), f"cannot enter {namespace}")
+            yield
+        finally:
+            LIBC.setns(own.fileno(), CLONE_NEWNET)
 
 
 @contextlib.contextmanager
@@ -145,7 +176,7 @@ def remove_shoal_cgroups(id_file: Path) -> None:
 
 
 def remove_cgroup(name: str) -> None:
-    """Removes an empty top-level cgroup and its descendants from every hierarchy."""
+    """Removes an empty cgroup and its descendants from every hierarchy."""
     for parent in (CGROUPS / name, *CGROUPS.glob(f"*/{name}")):
         for directory, _, _ in os.walk(parent, topdown=False):
             os.rmdir(directory)
