@@ -17,6 +17,7 @@ from report import figure, with_spread
 from samples import Samples
 
 MB = 1_000_000
+MEDIANS = "Values are medians. In brackets: the range and the number of samples."
 
 
 class IsolatedCluster(Cluster):
@@ -76,6 +77,17 @@ def uninterrupted() -> Iterator[None]:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
+@contextlib.contextmanager
+def cleanup_stack() -> Iterator[contextlib.ExitStack]:
+    """Provides a stack that is unwound completely, even if another signal arrives."""
+    stack = contextlib.ExitStack()
+    try:
+        yield stack
+    finally:
+        with uninterrupted():
+            stack.close()
+
+
 def write_random(path: Path, megabytes: int) -> None:
     """Writes a file of incompressible data."""
     with path.open("wb") as file:
@@ -128,9 +140,9 @@ def comparison(rows: dict[str, tuple[str, str]], ours: Samples, baseline: Sample
     return lines
 
 
-def publish(lines: list[str], failures: list[str], output: str | None) -> None:
+def publish(lines: list[str], failures: list[str], output: str | None, legend: str = MEDIANS) -> None:
     """Prints a report and writes it to `output`. Exits with an error if a benchmark failed."""
-    lines = [*lines, "", "Values are medians. In brackets: the range and the number of samples."]
+    lines = [*lines, "", legend]
     if failures:
         lines += ["", "Failed:", "", *(f"- {' '.join(failure.split())}" for failure in failures)]
     text = "\n".join(lines) + "\n"

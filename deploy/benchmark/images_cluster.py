@@ -20,17 +20,17 @@ CURL = ("curl", "--silent", "--show-error", "--fail", "--noproxy", "*")
 class ImageCluster:
     """Nodes m1 and w1, w2 and so on. Both registries and their clients run in m1's network namespace."""
 
-    def __init__(self, program: str) -> None:
-        self.base = Cluster(program, image=None)
+    def __init__(self, program: str, name: str = "bench") -> None:
+        self.base = Cluster(program, image=None, name=name)
 
     def cli(self, *args: str, via: str = "m1") -> str:
         """Runs a `shoal` command against a node and returns its output."""
         return str(self.base.cli(*args, via=via, timeout=TIMEOUT))
 
     @contextlib.contextmanager
-    def started(self, workers: int) -> Iterator[None]:
-        """Provides a new cluster with empty image stores."""
-        daemon_args = (f"--registry-addr=127.0.0.1:{SHOAL_PORT}", f"--insecure-registry={SUBNETS}")
+    def started(self, workers: int, *options: str) -> Iterator[None]:
+        """Provides a new cluster with empty image stores, whose daemons also get `options`."""
+        daemon_args = (f"--registry-addr=127.0.0.1:{SHOAL_PORT}", f"--insecure-registry={SUBNETS}", *options)
         try:
             self.base.command(
                 *("up", "--name", self.base.name, "--managers", "1", "--workers", str(workers)),
