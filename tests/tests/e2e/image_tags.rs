@@ -1,6 +1,6 @@
 //! Tags that move in their registry, and pulls that fail.
 
-use crate::images::registry::Registry;
+use crate::{images::registry::Registry, routes::write};
 use anyhow::{Result, ensure};
 use serde_json::json;
 use tests::{cluster::TestCluster, images};
@@ -48,5 +48,24 @@ fn tasks_follow_a_registry_tag_and_fall_back_to_the_local_image() -> Result<()> 
     cluster.shoal(&["image", "pull", "-q", &app])?;
     drop(registry);
     ensure!(redeploy()?.trim() == "2", "without the registry, the task must get the local image");
+    cluster.finish()
+}
+
+#[test]
+fn a_local_copy_of_a_pushed_image_changes_no_service() -> Result<()> {
+    const IMAGE: &str = "shoal.internal/web:1";
+    let cluster = TestCluster::start(1, 0)?;
+    let archive = cluster.dir().join("web.tar");
+    images::busybox(&archive, IMAGE, json!({ "Cmd": ["sleep", "1000000"], "StopSignal": "SIGKILL" }))?;
+    let load = || cluster.shoal(&["image", "load", "-i", &archive.display().to_string()]);
+    let file = write(&cluster, "compose.yaml", &format!("services: {{web: {{image: '{IMAGE}'}}}}"))?;
+    load()?;
+    cluster.shoal(&["image", "push", IMAGE])?;
+    cluster.shoal(&["stack", "deploy", "-c", &file, "site"])?;
+    let tasks = cluster.running("site_web")?;
+    load()?;
+    cluster.shoal(&["stack", "deploy", "-c", &file, "site"])?;
+    ensure!(cluster.running("site_web")? == tasks, "the task was replaced");
+    cluster.shoal(&["stack", "rm", "site"])?;
     cluster.finish()
 }

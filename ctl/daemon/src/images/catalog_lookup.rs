@@ -67,7 +67,8 @@ pub(crate) async fn resolve(
             .filter(|_| request.pin_all && reference.digest().is_none());
         // Without a pin, each node may have an image of its own under the tag.
         let mut platforms = Vec::new();
-        if pinned.is_some() && is_mixed(&state) {
+        // An internal name also has them without a local copy, which therefore must not change the spec.
+        if pinned.is_some() && (is_internal || is_mixed(&state)) {
             let declared = match local {
                 Some(_) => store
                     .resolve(asked)
