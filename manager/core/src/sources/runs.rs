@@ -11,7 +11,10 @@
 
 use crate::state::{
     State,
-    records::sources::{FetchFailure, Run, RunOutput, RunRequest, RunState, Source, Sources, Trigger},
+    records::{
+        releases::Release,
+        sources::{FetchFailure, Run, RunOutput, RunRequest, RunState, Source, Sources, Trigger},
+    },
 };
 use proto::model::stack::UNCONFIRMED_EXIT_CODE;
 use proto::model::{Name, Timestamp, TokenDigest};
@@ -46,9 +49,11 @@ pub fn awaits_images(state: &State, source: &Source, commit: &str) -> bool {
     let other = state.source(stack);
     let lacks_commit = other.and_then(|it| it.repository.as_ref()).is_some_and(|other| {
         // A run succeeds when its canaries await promotion, and they may be rejected.
-        let has_passed = |number| release.is_some_and(|it| it.number == number && it.has_succeeded());
+        // A later release of the same commit, such as that of a clone, has the same images.
         let has_it = |run: &Run| {
-            run.commit.starts_with(commit) && run.has_succeeded() && run.release.is_none_or(has_passed)
+            let is_of_run = |it: &Release| Some(it.number) == run.release || it.origin.commit == run.commit;
+            let has_passed = release.is_some_and(|it| is_of_run(it) && it.has_succeeded());
+            run.commit.starts_with(commit) && run.has_succeeded() && (run.release.is_none() || has_passed)
         };
         (&other.url.remote, &other.url.reference) == (&own.url.remote, &own.url.reference)
             && !other.runs.last().is_some_and(has_it)
