@@ -101,7 +101,7 @@ impl Installer<'_> {
         Ok(format!("shoal {version}"))
     }
 
-    /// Runs `system check` with the staged binary, and returns its table, whose warnings include firewall commands.
+    /// Runs `system check` with the staged binary, and returns its summary and its warnings, which include firewall commands.
     pub async fn check_staged(&mut self) -> Result<String, InstallError> {
         self.shell.run("run the binary on the host", &["try_staged"]).await?;
         self.check("check_staged").await
@@ -141,7 +141,11 @@ impl Installer<'_> {
             self.cluster.encryption.as_ref().map(|status| format!("--wireguard-port={}", status.port));
         let mut words = vec![step, &vxlan];
         words.extend(wireguard.as_deref());
-        self.shell.run("use the host, because 'shoal system check' failed", &words).await
+        let table = self.shell.run("use the host, because 'shoal system check' failed", &words).await?;
+        // Forty passed checks would hide the warnings.
+        let rows =
+            table.lines().filter(|row| row.split("  ").all(|cell| !["ok", "STATE"].contains(&cell.trim())));
+        Ok(rows.collect::<Vec<_>>().join("\n").trim().to_owned())
     }
 
     async fn install_optional(

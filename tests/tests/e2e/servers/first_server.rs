@@ -58,7 +58,12 @@ fn an_abandoned_attempt_does_not_adopt_a_later_cluster() -> Result<()> {
     let site = Site::start()?;
     let (laptop, server) = (site.laptop()?, site.server("one", &["10.0.1."])?);
     site.router.sh(BLOCK)?;
-    laptop.expect("shoal swarm init ssh://10.0.1.10", 1, &["run this command again"])?;
+    let printed = laptop.sh("! shoal swarm init ssh://10.0.1.10 2>&1")?;
+    ensure!(
+        printed.contains(" checks: ") && !printed.contains("overlayfs"),
+        "passed checks are listed: {printed}"
+    );
+    ensure!(printed.contains("run this command again"), "{printed}");
     site.router.sh("nft delete table ip cloud")?;
     server.sh("shoal swarm leave --force; shoal swarm init")?;
     laptop.expect("shoal swarm init ssh://10.0.1.10", 1, &["is already in a cluster"])
