@@ -12,7 +12,7 @@ use crate::{
         records::volumes::{Contents, Owner, Status, Storage, VolumeChange, VolumeRecord, hostname},
     },
 };
-use proto::model::{Node, NodeId, Timestamp};
+use proto::model::{Node, NodeId, Timestamp, retired::Retired};
 use std::collections::BTreeSet;
 
 /// The number of a node's records that are kept for host paths which no service mounts. A deployment probes its paths before it
@@ -84,7 +84,7 @@ fn updated(state: &State, node: &Node, known: Option<&VolumeRecord>, found: Obse
     if record.owner == Owner::None {
         match found.stack {
             Some(stack) => record.owner = Owner::Stack(stack),
-            None if known.is_none() => record.owner = inferred_owner(state, &record.name),
+            None if known.is_none() => record.owner = inferred_owner(state, &record.name, node.id),
             None => {}
         }
     }
@@ -124,7 +124,11 @@ fn updated(state: &State, node: &Node, known: Option<&VolumeRecord>, found: Obse
 
 /// Returns the owner of a newly found copy without a label. Its name may come from a template with node fields or labels, which
 /// task assignments do not record.
-fn inferred_owner(state: &State, name: &str) -> Owner {
+fn inferred_owner(state: &State, name: &str, node: NodeId) -> Owner {
+    // A stack's volumes have no label, so a retired copy takes the owner from the record that it replaces.
+    if let Some(original) = Retired::parse(name).and_then(|retired| state.volume(retired.volume, node)) {
+        return original.owner.clone();
+    }
     match owner_of_new_copy(state, name, None) {
         Owner::None => match Vec::from_iter(mounting_stacks(state, name))[..] {
             [Some(stack)] => Owner::Stack(stack.to_owned()),

@@ -97,12 +97,14 @@ impl InventoryService {
         if !is_lost {
             self.remove_from_node(node, &name).await.map_err(failed)?;
         }
+        // The retired copy must be found while the volume's record still has its owner.
+        let refreshed = self.refresh.nodes(vec![node], &BTreeSet::new()).await;
         // Decided on the earlier state, so that the record of a task that was assigned meanwhile stays.
         let forgotten = volumes::forget(&state, &name, node);
         if !forgotten.changes.is_empty() {
             self.store.propose(forgotten).await.map_err(of_propose)?;
         }
-        self.refresh.nodes(vec![node], &BTreeSet::new()).await.map(drop).map_err(of_propose)
+        refreshed.map(drop).map_err(of_propose)
     }
 
     /// Returns the cause of a failure, with the next step.

@@ -47,6 +47,8 @@ fn a_volume_follows_a_demotion_a_drain_and_a_new_join_and_can_be_undeleted() -> 
     ensure!(shoal(&cluster, "volume ls --cluster -q")?.is_empty());
     await_output(&cluster, "volume ls --retired", &["app_data.removed-", "app_data.moved-"])?;
     shoal(&cluster, "volume undelete app_data")?;
+    // The stack's limited users, and its runs from Git, may mount only what it owns.
+    await_output(&cluster, "volume ls --cluster --format {{.Name}}={{.Owner}}", &["app_data=app"])?;
     app.deploy("{}")?;
     app.await_note("m2", "third")?;
     cluster.finish()
