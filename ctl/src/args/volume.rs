@@ -111,9 +111,9 @@ pub struct UndeleteArgs {
     /// Node of the retired copy, by name or ID [default: any]
     #[arg(long, value_name = "NODE", value_parser = NonEmptyStringValueParser::new())]
     pub node: Option<String>,
-    /// Volume name, for its newest retired copy, or the name of one such copy
-    #[arg(value_name = "VOLUME")]
-    pub name: String,
+    /// Volume names, for the newest retired copy of each, or the names of such copies
+    #[arg(value_name = "VOLUME", required = true)]
+    pub names: Vec<String>,
 }
 
 /// Options of `volume prune`.

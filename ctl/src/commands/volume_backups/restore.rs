@@ -45,12 +45,15 @@ pub async fn run(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
     Ok(session.printer.line(&args.new_name.unwrap_or(args.name))?)
 }
 
-/// Restores a retired copy, and prints the name of its volume.
+/// Restores retired copies in turn, and prints the names of their volumes.
 pub async fn undelete(session: &Session, args: UndeleteArgs) -> Result<(), CliError> {
     let mut operations = Operations::connect(session).await?;
-    let restored = operations.run(&args.name, args.node, Kind::Undelete(Undelete {})).await?;
-    operations.await_services(&restored).await?;
-    Ok(session.printer.line(&restored.volumes.join(", "))?)
+    for name in &args.names {
+        let restored = operations.run(name, args.node.clone(), Kind::Undelete(Undelete {})).await?;
+        operations.await_services(&restored).await?;
+        session.printer.line(&restored.volumes.join(", "))?;
+    }
+    Ok(())
 }
 
 /// Writes a snapshot to stdout, or to a file that is replaced only on success.
