@@ -62,7 +62,8 @@ fn left_words(stack: &Stack) -> String {
     let name = stack.spec.as_ref().map_or(stack.id.as_str(), |spec| &spec.name);
     format!(
         "shoal: stack {name} still has {} with stopping tasks and {}; waiting (Ctrl-C stops waiting; \
-         removal continues in the background)",
+         removal continues in the background). Tasks on a node that is down stop only when it returns, or with \
+         'shoal node rm'",
         counted(stack.service_ids.len(), "service"),
         counted(stack.network_ids.len(), "network")
     )
