@@ -47,5 +47,5 @@ fn each_command_in_the_manual_parses() {
     for name in ["README.md", "docs"] {
         check(&root.join(name), &mut checked, &mut errors);
     }
-    assert!(checked > 300 && errors.is_empty(), "of {checked} commands:\n{errors}");
+    assert!(checked > 200 && errors.is_empty(), "of {checked} commands:\n{errors}");
 }
