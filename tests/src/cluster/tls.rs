@@ -46,7 +46,8 @@ impl TlsClient {
         self.handshake(stream, host)
     }
 
-    pub(super) fn handshake(&self, mut stream: TcpStream, host: &str) -> Result<TlsStream> {
+    /// Starts TLS on a connection to the server of `host`.
+    pub fn handshake(&self, mut stream: TcpStream, host: &str) -> Result<TlsStream> {
         let mut connection = ClientConnection::new(self.0.clone(), ServerName::try_from(host.to_owned())?)?;
         while connection.is_handshaking() {
             connection.complete_io(&mut stream).with_context(|| format!("TLS handshake for {host}"))?;

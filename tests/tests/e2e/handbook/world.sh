@@ -16,6 +16,8 @@ serve() {
   echo '{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000", "certificate": "leaf.pem",
          "privateKey": "leaf.key", "httpPort": 80, "tlsPort": 443, "certificateValidityPeriod": 7776000}}' >pebble.json
   PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=0 pebble -config pebble.json >pebble.log 2>&1 &
+  # Every name that is not in the hosts file leads here.
+  pebble-challtestsrv -dns01 "$INTERNET:53" -defaultIPv4 "$INTERNET" -defaultIPv6 '' -http01 '' -https01 '' -tlsalpn01 '' >dns.log 2>&1 &
   curl -fksS --retry 30 --retry-all-errors --retry-delay 1 https://127.0.0.1:15000/roots/0 https://127.0.0.1/ >pebble.pem
   for archive in *@*.tar; do
     cp "$archive" image.tar
@@ -29,7 +31,6 @@ serve() {
   chown -R git /var/git
 
   echo '127.0.0.1 localhost' >hosts
-  echo "$INTERNET registry-1.docker.io acme.example.com git.example.com" >>hosts
   for number in 1 2 3 4; do echo "10.0.$number.10 server$number.example.com"; done >>hosts
   echo '10.0.1.10 shop.example.com' >>hosts
 }
@@ -37,7 +38,7 @@ serve() {
 join() {
   mount --bind hosts /etc/hosts
   echo 'multi on' >/etc/host.conf
-  echo 'nameserver 127.0.0.1' >/etc/resolv.conf
+  echo "nameserver $INTERNET" >/etc/resolv.conf
   cat root.pem pebble.pem >>/etc/ssl/certs/ca-certificates.crt
   git config --global user.name Ada
   git config --global user.email ada@example.com

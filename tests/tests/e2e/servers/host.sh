@@ -32,7 +32,8 @@ case $1 in
   is-active) [ "${2%.service}" = shoal ] && is_running; exit ;;
   is-system-running) [ ! -e /run/stopping ] || echo stopping; exit ;;
   reboot)
-    setsid sh -c 'touch /run/stopping; systemctl stop shoal; shoal daemon --stop-containers; rm /run/stopping; systemctl start shoal' \
+    setsid sh -c 'touch /run/stopping; systemctl stop shoal; shoal daemon --stop-containers
+      rm /run/stopping /run/shoal/boot-token; systemctl start shoal' \
       </dev/null >>/run/daemon.log 2>&1 &
     exit ;;
   show) is_running && cat /run/daemon.pid; exit ;;

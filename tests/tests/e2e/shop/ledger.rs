@@ -4,15 +4,17 @@ use anyhow::{Context, Result, ensure};
 use std::{
     io::{BufReader, Write},
     mem,
-    net::SocketAddr,
+    net::{SocketAddr, TcpStream},
     path::PathBuf,
     sync::{Arc, Mutex, Weak},
     thread,
     time::Duration,
 };
-use tests::cluster::{Response, SOON, TestCluster, TlsClient};
+use tests::cluster::{Response, SOON, TestCluster, TlsClient, inside};
 
 pub const HOST: &str = "shop.test";
+/// Allows for one lost SYN.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// Like a browser, it connects to the next address of the host if one is down.
@@ -39,8 +41,11 @@ pub struct Ledger {
 impl Client {
     fn request(&mut self, method: &str, path: &str, body: &str) -> Result<String> {
         self.addrs.rotate_left(1);
-        let stream = self.addrs.iter().find_map(|addr| self.tls.connect(&self.namespace, *addr, HOST).ok());
-        let mut stream = stream.context("no node accepts a connection")?;
+        let connect =
+            || self.addrs.iter().find_map(|addr| TcpStream::connect_timeout(addr, CONNECT_TIMEOUT).ok());
+        let stream = inside(&self.namespace, connect)?.context("no node accepts a connection")?;
+        stream.set_read_timeout(Some(SOON))?;
+        let mut stream = self.tls.handshake(stream, HOST)?;
         let head = format!("{method} {path} HTTP/1.1\r\nHost: {HOST}\r\nContent-Length: {}", body.len());
         stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes())?;
         let response =

@@ -68,7 +68,9 @@ fn a_compose_file_lives_a_year_with_no_flags() -> Result<()> {
         year.ledger.acknowledged().len(),
         year.forfeited.len()
     );
-    year.shop.shoal(&["stack", "rm", "shop"]).map(drop)
+    year.shop.shoal(&["stack", "rm", "shop"])?;
+    drop(year);
+    cluster.finish()
 }
 
 impl<'a> Year<'a> {
@@ -171,7 +173,16 @@ impl<'a> Year<'a> {
         for (volume, _) in volumes.iter().filter(|(_, node)| node == dead) {
             self.shop.shoal(&["volume", "restore", "--any-node", volume])?;
         }
-        Ok(())
+        let manager = NODES.into_iter().find(|name| name != dead).context("no node is left")?;
+        cluster.shoal_on(manager, &["node", "demote", dead])?;
+        cluster.wait_until("the node is removed", SOON, || {
+            cluster.shoal_on(manager, &["node", "rm", dead]).map(|_| true)
+        })?;
+        // The repaired server joins again. Its outdated volumes must not come back into use.
+        cluster.on(cluster.node(dead).with_program(&self.daemon).start())?;
+        forget_neighbors(cluster)?;
+        cluster.shoal_on(dead, &["swarm", "leave", "--force"])?;
+        cluster.join(dead, manager, "manager")
     }
 
     fn await_health(&self) -> Result<()> {
