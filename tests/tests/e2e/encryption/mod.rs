@@ -179,7 +179,7 @@ pub(crate) fn await_healthy(cluster: &TestCluster) -> Result<()> {
 }
 
 /// Runs `swarm update`, which has no timeout of its own, and returns its standard error.
-fn update(cluster: &TestCluster, flag: &str) -> Result<String> {
+pub(crate) fn update(cluster: &TestCluster, flag: &str) -> Result<String> {
     let mut child = cluster.spawn("m1", &["swarm", "update", flag])?;
     let exited = cluster.wait_until("the command exits", SOON, || Ok(child.try_wait()?.is_some()));
     if exited.is_err() {

@@ -61,7 +61,7 @@ fn run<'a>(laptop: &Machine, command: &'a Command) -> Result<Option<&'a str>> {
         let text = String::from_utf8_lossy(&output.stdout);
         let (has_status, missing) =
             (output.status.code() == Some(command.status()), command.missing_line(&text));
-        if has_status && missing.is_none() || !command.only_reads() || start.elapsed() > 2 * SOON {
+        if has_status && missing.is_none() || !command.may_repeat() || start.elapsed() > 2 * SOON {
             eprintln!("$ {} ({:.0?})\n{text}", command.line, start.elapsed());
             ensure!(has_status, "`{}` ended with {}", command.line, output.status);
             return Ok(missing);

@@ -31,9 +31,11 @@ impl Command {
         self.expected.iter().any(|line| line.to_lowercase().contains("[y/n]"))
     }
 
-    /// Returns whether it only reads, so that it may be repeated until the cluster has caught up.
-    pub fn only_reads(&self) -> bool {
-        ["curl", "shoal status", "shoal node ls"].iter().any(|start| self.line.starts_with(start))
+    /// Returns whether it may be repeated until the cluster has caught up with the previous command.
+    pub fn may_repeat(&self) -> bool {
+        ["curl", "shoal status", "shoal node ls", "shoal node rm"]
+            .iter()
+            .any(|start| self.line.starts_with(start))
     }
 
     /// Returns the first expected line that the output lacks.

@@ -5,7 +5,7 @@ use super::{
     forget_neighbors,
     ledger::{HOST, Ledger},
 };
-use crate::reboots::under_systemd;
+use crate::{encryption, reboots::under_systemd};
 use anyhow::{Context, Result, ensure};
 use std::{collections::BTreeSet, env, fs, path::PathBuf, process::Command};
 use tests::cluster::{SOON, TestCluster, inside, program};
@@ -70,6 +70,8 @@ fn a_compose_file_lives_a_year_with_no_flags() -> Result<()> {
     );
     year.shop.shoal(&["stack", "rm", "shop"])?;
     drop(year);
+    // The audit expects no underlay namespace.
+    encryption::update(&cluster, "--encrypt=false")?;
     cluster.finish()
 }
 
