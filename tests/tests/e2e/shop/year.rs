@@ -128,7 +128,9 @@ impl<'a> Year<'a> {
         let output = self.shop.run(&["stack", "deploy", "shop"])?;
         let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.code() == Some(1) && stderr.contains(error), "{}: {stderr}", output.status);
-        self.ledger.get("/stats").context("the previous release is not back")?;
+        self.ledger
+            .get("/stats")
+            .with_context(|| format!("the previous release is not back after: {stderr}"))?;
         self.shop.edit("shop.py", bad, good)
     }
 
