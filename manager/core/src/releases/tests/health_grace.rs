@@ -4,10 +4,11 @@ use super::{ORDERED, Shop};
 use crate::{
     state::{State, records::releases::Options},
     testing::{BROKEN_IMAGE, SLOW_IMAGE, StackBuilder, service, stack},
+    updater::{ErrorRates, Responses},
 };
 use proto::{
     feature_level::PREVIOUS_LEVEL,
-    model::{FailureAction, RolloutOrder, TaskState},
+    model::{FailureAction, RolloutOrder, RolloutState, TaskState},
 };
 use std::time::Duration;
 
@@ -109,4 +110,29 @@ fn deploying_again_does_not_succeed_while_a_skipped_writer_is_starting() {
     shop.0.run_for(Duration::from_secs(700));
     shop.deploy(blog(SLOW_IMAGE, "app:2"), ORDERED);
     assert!(!shop.latest().has_succeeded());
+}
+
+#[test]
+fn errors_roll_back_a_starting_replica_only_if_its_version_already_serves_from_the_same_data() {
+    for (volume, expected) in
+        [("uploads", RolloutState::RollingBack), ("data-{{.Task.Slot}}", RolloutState::Paused)]
+    {
+        let web = |image| service("web").replicas(2).route("shop.test", 80).volume(volume).image(image);
+        let mut shop = Shop::empty();
+        shop.deploy(stack("shop").service(web("app:1")), ORDERED);
+        shop.deploy(stack("shop").service(web(SLOW_IMAGE)), ROLLS_BACK);
+        let starting = |shop: &Shop| {
+            shop.0.live(shop.id("web")).into_iter().find(|it| it.status.state == TaskState::Starting).unwrap()
+        };
+        let first = starting(&shop);
+        shop.0.report(&first, TaskState::Running);
+        shop.wait();
+        assert!(starting(&shop).health_grace);
+        let (web, mut rates) = (shop.0.service(shop.id("web")), ErrorRates::default());
+        rates.record(&web, web.task_version, Responses::new(20, 20), shop.0.now);
+        for transaction in rates.judge(&shop.0.state, shop.0.now) {
+            shop.0.apply(&transaction);
+        }
+        assert_eq!(shop.0.service(web.id).rollout.as_ref().unwrap().state, expected, "{volume}");
+    }
 }

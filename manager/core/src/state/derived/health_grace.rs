@@ -7,7 +7,7 @@ use super::claims::Claim;
 use crate::state::{State, levels::STORAGE_LEVEL};
 use proto::model::{
     FailureAction, Mount, MountKind, ProbeKind, RolloutState, Service, ServiceSpec, Stack, Task, TaskReason,
-    TaskState,
+    TaskState, Template,
 };
 
 /// Returns whether a task that is being assigned gets the grace.
@@ -46,6 +46,24 @@ pub(crate) fn has_starting_writer(state: &State, service: &Service) -> bool {
             && task.status.state == TaskState::Starting
             && task.status.health.as_ref().map_or(has_check || awaits_port, |health| !health.ready)
             && writes_data(&task.spec)
+            && !has_running_peer(state, task)
+    })
+}
+
+/// Returns whether a task of the same version has become healthy on the same data, which then needs no import or recovery.
+fn has_running_peer(state: &State, task: &Task) -> bool {
+    let is_shared = |mount: &Mount, peer: &Task| match &mount.kind {
+        MountKind::Bind { source, .. } | MountKind::Volume { name: Some(source), .. } => {
+            !Template::is_in(source) && (peer.node == task.node || Claim::of(mount).is_none())
+        }
+        _ => false,
+    };
+    let data = || task.spec.task.container.mounts.iter().filter(|mount| is_writable_data(mount));
+    state.tasks_of(task.service).any(|peer| {
+        peer.task_version == task.task_version
+            && peer.is_runnable()
+            && peer.status.state == TaskState::Running
+            && data().all(|mount| is_shared(mount, peer))
     })
 }
 
