@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     collections::BTreeMap,
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 use storage::disk::{Disk, DiskError, KeyValue, Op, Table};
 use worker_core::{
@@ -113,6 +113,8 @@ pub enum LedgerError {
 #[derive(Clone)]
 pub struct Ledger {
     disk: Arc<PatientDisk>,
+    /// A write-through cache of the tasks, which many requests scan. `None` before the first scan, and after a failed write.
+    cache: Arc<Mutex<Option<BTreeMap<TaskId, Task>>>>,
     /// Tasks that will be the node's own, and are not here yet.
     coming: Arc<Mutex<BTreeMap<TaskId, OwnTask>>>,
     /// Held while the row of a standalone container is read and written back.
@@ -137,7 +139,12 @@ impl Ledger {
     }
 
     fn open_on(disk: PatientDisk) -> Result<Self, LedgerError> {
-        let ledger = Self { disk: Arc::new(disk), coming: Arc::default(), updating: Arc::default() };
+        let ledger = Self {
+            disk: Arc::new(disk),
+            cache: Arc::default(),
+            coming: Arc::default(),
+            updating: Arc::default(),
+        };
         let parse = |bytes: Vec<u8>| <[u8; 4]>::try_from(bytes.as_slice()).map(u32::from_be_bytes);
         let found = ledger.disk.get(FORMAT, FORMAT_KEY).map_err(LedgerError::Read)?.map(parse).transpose();
         match found.map_err(|error| damaged(FORMAT, FORMAT_KEY, error))? {
@@ -150,7 +157,12 @@ impl Ledger {
 
     /// Every task, with the status that was last recorded.
     pub fn tasks(&self) -> Result<Vec<Task>, LedgerError> {
-        Ok(self.rows(TASKS)?.into_values().collect())
+        let mut cache = self.cache();
+        let tasks = match cache.take() {
+            Some(tasks) => tasks,
+            None => self.rows(TASKS)?,
+        };
+        Ok(cache.insert(tasks).values().cloned().collect())
     }
 
     /// One task, with the status that was last recorded.
@@ -173,7 +185,7 @@ impl Ledger {
 
     /// Makes changes durable, all or none, and what was only noted before them.
     pub fn apply(&self, changes: &[LedgerChange]) -> Result<(), LedgerError> {
-        self.write(self.ops(changes))
+        self.write_through(changes, |ops| self.write(ops))
     }
 
     /// The same, but changes that a restarted daemon would come to by itself are only noted: nobody has to wait for the disk
@@ -186,9 +198,36 @@ impl Ledger {
         if !may_wait {
             return self.apply(changes).map(|()| Noted::Little);
         }
-        self.disk.with_next(self.ops(changes));
+        self.write_through(changes, |ops| {
+            self.disk.with_next(ops);
+            Ok(())
+        })?;
         let removes = changes.iter().any(|change| matches!(change, LedgerChange::Remove(_)));
         Ok(if removes { Noted::Removal } else { Noted::Little })
+    }
+
+    /// Passes changes to `write`, and applies them to the cache.
+    fn write_through(
+        &self,
+        changes: &[LedgerChange],
+        write: impl FnOnce(Vec<Op>) -> Result<(), LedgerError>,
+    ) -> Result<(), LedgerError> {
+        let mut cache = self.cache();
+        let cached = cache.take();
+        write(self.ops(changes))?;
+        let Some(mut tasks) = cached else { return Ok(()) };
+        for change in changes {
+            match change {
+                LedgerChange::Put(task) => tasks.insert(task.id, Task::clone(task)),
+                LedgerChange::Remove(task) => tasks.remove(task),
+            };
+        }
+        *cache = Some(tasks);
+        Ok(())
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Option<BTreeMap<TaskId, Task>>> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn ops(&self, changes: &[LedgerChange]) -> Vec<Op> {
