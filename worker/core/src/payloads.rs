@@ -20,8 +20,10 @@ pub struct SecretsUpdate {
 /// What is known of secrets and configs. It is nowhere but in memory, so a daemon that starts knows nothing.
 #[derive(Debug, Clone, Default)]
 pub struct Known {
-    is_told: bool,
-    deliveries: BTreeMap<(PayloadId, u64), PayloadDelivery>,
+    /// The number of updates so far.
+    revision: u64,
+    /// Each delivery, with the revision that brought it.
+    deliveries: BTreeMap<(PayloadId, u64), (u64, PayloadDelivery)>,
 }
 
 /// A file that a container finds.
@@ -92,16 +94,24 @@ impl Known {
         if told.full {
             self.deliveries.clear();
         }
-        self.is_told = true;
+        self.revision += 1;
         for key in &told.remove {
             self.deliveries.remove(key);
         }
-        self.deliveries.extend(told.put.into_iter().map(|delivery| (delivery.key, delivery)));
+        self.deliveries
+            .extend(told.put.into_iter().map(|delivery| (delivery.key, (self.revision, delivery))));
     }
 
     /// Whether the managers told anything since the daemon began.
     pub fn is_told(&self) -> bool {
-        self.is_told
+        self.revision > 0
+    }
+
+    /// Returns a number that grows whenever one of a task's secrets or configs arrives.
+    pub fn revision_of(&self, task: &Task) -> u64 {
+        let uses = task.spec.task.container.payloads();
+        let deliveries = uses.filter_map(|(_, used)| self.deliveries.get(&(used.payload, used.edition)));
+        deliveries.map(|(revision, _)| *revision).max().unwrap_or(0)
     }
 
     /// The first of a task's secrets and configs that is not known.
@@ -125,7 +135,7 @@ impl Known {
     }
 
     fn delivery(&self, kind: PayloadKind, used: &PayloadUse) -> Result<&PayloadDelivery, PayloadError> {
-        let found = self.deliveries.get(&(used.payload, used.edition));
+        let found = self.deliveries.get(&(used.payload, used.edition)).map(|(_, delivery)| delivery);
         found.ok_or_else(|| PayloadError::Untold { kind, name: used.name.to_string() })
     }
 

@@ -170,10 +170,8 @@ impl Executor {
     ) -> &mpsc::UnboundedSender<Order> {
         let (sender, orders) = mpsc::unbounded_channel();
         let (node, outcomes) = (self.node.clone(), self.outcomes.clone());
-        let known = node.payloads.known();
         let life = TaskRunner {
             id,
-            known,
             node,
             place,
             task,

@@ -28,9 +28,10 @@ pub(super) enum SecretMountsError {
     Template(#[from] FillError),
 }
 
-/// Whether a task has any.
-pub(super) fn are_used(task: Option<&Task>) -> bool {
-    task.is_some_and(|task| task.spec.task.container.payloads().next().is_some())
+/// Waits until a task's secrets or configs are newer than the revision `seen`. Returns `None` at once if it has none.
+pub(super) async fn changed<'a>(node: &Node, task: Option<&'a Task>, seen: u64) -> Option<(&'a Task, u64)> {
+    let task = task.filter(|task| task.spec.task.container.payloads().next().is_some())?;
+    Some((task, node.payloads.changed(task, seen).await))
 }
 
 /// Makes a task's files; gives the mounts by which its container finds them.

@@ -24,6 +24,14 @@ impl SecretStore {
         self.0.subscribe()
     }
 
+    /// Waits until one of a task's secrets or configs is newer than the revision `seen`, and returns its revision. Cancel-safe.
+    pub(crate) async fn changed(&self, task: &Task, seen: u64) -> u64 {
+        let mut known = self.known();
+        // Fails only when the sender is gone, which `self` holds.
+        let changed = known.wait_for(|known| known.revision_of(task) > seen).await;
+        changed.map_or(seen, |known| known.revision_of(task))
+    }
+
     /// Waits until all of a task's secrets and configs are known, then gives the files that its container finds. While
     /// there are no managers it waits for them.
     pub(crate) async fn files(
@@ -58,6 +66,7 @@ impl SecretStore {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt;
     use proto::{
         model::{PayloadDelivery, PayloadUse, ServiceSpec, payload::PAYLOAD_MODE},
         testing,
@@ -81,6 +90,18 @@ mod tests {
         (spec.task.container.secrets, spec.task.container.configs) = (vec![used], Vec::new());
         task.spec = Arc::new(spec);
         (task, delivery)
+    }
+
+    #[test]
+    fn a_task_wakes_only_for_its_own_secrets() {
+        let ((task, delivery), payloads) = (task_with_secret(), SecretStore::default());
+        let put = |delivery| payloads.take(SecretsUpdate { put: vec![delivery], ..Default::default() });
+        put(delivery.clone());
+        let seen = payloads.changed(&task, 0).now_or_never().unwrap();
+        put(PayloadDelivery { key: (delivery.key.0, delivery.key.1 ^ 1), ..delivery.clone() });
+        assert_eq!(payloads.changed(&task, seen).now_or_never(), None);
+        put(delivery);
+        assert!(payloads.changed(&task, seen).now_or_never().unwrap() > seen);
     }
 
     #[test]

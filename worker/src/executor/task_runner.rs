@@ -24,12 +24,10 @@ use proto::{
     model::{ExitStatus, HookPhase, Signal, Task, TaskId},
 };
 use std::{error::Error, sync::Arc};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use tracing::{debug, error, info, warn};
-use worker_core::{
-    agent::Outcome, health::Finding, oci_spec::exec::size_terminal, own_task, payloads::Known,
-};
+use worker_core::{agent::Outcome, health::Finding, oci_spec::exec::size_terminal, own_task};
 use worker_runtime::{ExitRecord, Outcome as Ending, Running, RuntimeError, Stdin};
 
 /// What the agent wants done for a task.
@@ -67,8 +65,6 @@ pub(super) struct TaskRunner {
     pub unplugging: Option<AbortOnDropHandle<bool>>,
     /// What it was last prepared as.
     pub task: Option<Box<Task>>,
-    /// What is known of secrets and configs.
-    pub known: watch::Receiver<Known>,
     /// Few: the agent gives a task its next order when the last one led to something.
     pub orders: mpsc::UnboundedReceiver<Order>,
     pub outcomes: mpsc::Sender<(TaskId, Outcome)>,
@@ -81,6 +77,7 @@ impl TaskRunner {
         let mut waiting: Option<BoxFuture<'static, Outcome>> = None;
         let mut overtaking = None;
         let mut oom_kills = 0;
+        let mut secrets_revision = 0;
         let mut is_abandoned = false;
         let mut redirecting = None;
         loop {
@@ -119,12 +116,10 @@ impl TaskRunner {
                         self.tell(Outcome::OutOfMemory { kills }).await;
                         continue;
                     }
-                    // Cancel-safe: what is not taken in now is seen the next time. Fails only when the sender is gone,
-                    // which the node holds.
-                    _ = self.known.changed(), if secret_mounts::are_used(self.task.as_deref()) => {
-                        if let Some(task) = &self.task {
-                            secret_mounts::refresh(&self.node, task, running).await;
-                        }
+                    // Cancel-safe: it compares revisions.
+                    Some((task, revision)) = secret_mounts::changed(&self.node, self.task.as_deref(), secrets_revision) => {
+                        secrets_revision = revision;
+                        secret_mounts::refresh(&self.node, task, running).await;
                         continue;
                     }
                 },
