@@ -5,6 +5,7 @@
 //! not in use: its end costs nobody an answer, and most programs never end it by themselves. What tells it from one whose
 //! client waits is who spoke last.
 
+use crate::listeners::Listener;
 use std::{
     collections::BTreeSet,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
@@ -17,7 +18,7 @@ pub const IDLE: Duration = Duration::from_secs(1);
 /// `TCP_ESTABLISHED` of the kernel's `tcp_states.h`.
 const ESTABLISHED: u8 = 1;
 /// `TCP_LISTEN`.
-const LISTEN: u8 = 10;
+pub const LISTEN: u8 = 10;
 /// `TCP_SYN_RECV`, `TCP_FIN_WAIT1`, `TCP_CLOSE_WAIT`, `TCP_LAST_ACK` and `TCP_CLOSING`: something may have to be sent yet.
 const BEING_OPENED_OR_CLOSED: [u8; 5] = [3, 4, 8, 9, 11];
 /// `AF_INET` and `AF_INET6`.
@@ -60,13 +61,7 @@ pub struct Silence {
 impl Connection {
     /// Reads what the kernel answers of one socket; `None` if it is too short or of another family.
     pub fn read(answer: &[u8]) -> Option<Self> {
-        let &[family, state, _, _] = answer.first_chunk()?;
-        let port = u16::from_be_bytes(*answer.get(4..)?.first_chunk()?);
-        let peer: [u8; 16] = *answer.get(24..)?.first_chunk()?;
-        let peer = match FAMILIES.iter().position(|known| *known == family)? {
-            0 => Ipv4Addr::from(*peer.first_chunk()?).into(),
-            _ => IpAddr::from(Ipv6Addr::from(peer)),
-        };
+        let (state, port, peer) = (*answer.get(1)?, local_port(answer)?, address(answer, 24)?);
         let (unread, unsent) = (number(answer, 56)?, number(answer, 60)?);
         let silent = attribute(answer.get(HEAD..)?, INFO).and_then(silence);
         Some(Self { state, port, peer, unread, unsent, silent })
@@ -97,6 +92,24 @@ pub fn in_use(sockets: &[Connection], proxies: &BTreeSet<IpAddr>) -> usize {
     let counts =
         |socket: &&Connection| is_used(socket) && from_others(socket) && listening.contains(&socket.port);
     sockets.iter().filter(counts).count()
+}
+
+/// Parses the `inet_diag_msg` of a listening socket.
+pub fn listener(message: &[u8]) -> Option<Listener> {
+    let address = (address(message, 8)?, local_port(message)?).into();
+    Some(Listener { address, inode: number(message, 68)?.into() })
+}
+
+fn local_port(message: &[u8]) -> Option<u16> {
+    Some(u16::from_be_bytes(*message.get(4..)?.first_chunk()?))
+}
+
+fn address(message: &[u8], offset: usize) -> Option<IpAddr> {
+    let (family, bytes): (_, [u8; 16]) = (message.first()?, *message.get(offset..)?.first_chunk()?);
+    Some(match FAMILIES.iter().position(|known| known == family)? {
+        0 => Ipv4Addr::from(*bytes.first_chunk()?).into(),
+        _ => Ipv6Addr::from(bytes).into(),
+    })
 }
 
 fn silence(info: &[u8]) -> Option<Silence> {

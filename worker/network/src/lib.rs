@@ -101,7 +101,7 @@ pub use overlay::{Counted, EchoSockets, OverlayError, OverlayFault, Overlays, Pa
 pub use port_faults::{PortFaults, PortOperation};
 pub use preflight::{Check, EGRESS_CHECK, NFT_CHECK, Outcome, WIREGUARD_CHECK, is_nft_probe, preflight};
 pub use repairs::{Inspection, Repairs};
-pub use sock_diag::{SocketsError, tcp_sockets};
+pub use sock_diag::{SocketsError, tcp_listeners, tcp_sockets};
 pub use survey::{HostInterface, Survey, is_overlay_sandbox, is_underlay, survey};
 pub use sysctl::SysctlError;
 pub use traffic::Traffic;

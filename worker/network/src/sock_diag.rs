@@ -7,7 +7,8 @@ use netlink_packet_core::{NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR};
 use netlink_sys::{Socket, SocketAddr};
 use nix::libc::NETLINK_SOCK_DIAG;
 use thiserror::Error;
-use worker_core::connections::Connection;
+use worker_core::connections::{self, Connection, LISTEN};
+use worker_core::listeners::Listener;
 
 use crate::namespace::{Namespace, NamespaceError};
 
@@ -45,23 +46,29 @@ pub enum SocketsError {
 /// Lists all TCP sockets of a namespace.
 pub async fn tcp_sockets(namespace: &Namespace) -> Result<Vec<Connection>, SocketsError> {
     let path = namespace.path().to_owned();
-    let listed = namespace.run(list).await?;
+    let listed = namespace.run(|| list(EVERY_STATE, Connection::read)).await?;
     listed.map_err(|source| SocketsError::List { namespace: path, source })
 }
 
-/// Lists those of the calling thread's namespace.
-fn list() -> io::Result<Vec<Connection>> {
+/// Lists the TCP listeners of the calling thread's namespace. Unlike `/proc/net/tcp`, this does not scan the hash table that has
+/// the connections of all namespaces.
+pub fn tcp_listeners() -> io::Result<Vec<Listener>> {
+    list(1 << LISTEN, connections::listener)
+}
+
+/// Lists the sockets of the calling thread's namespace whose state is in the bit mask `states`.
+fn list<T>(states: u32, parse: fn(&[u8]) -> Option<T>) -> io::Result<Vec<T>> {
     let socket = Socket::new(NETLINK_SOCK_DIAG)?;
     socket.connect(&SocketAddr::new(0, 0))?;
     let mut found = Vec::new();
     for family in FAMILIES {
-        socket.send(&request(family), 0)?;
-        while take(&socket.recv_from_full()?.0, &mut found)? {}
+        socket.send(&request(family, states), 0)?;
+        while take(&socket.recv_from_full()?.0, |message| found.extend(parse(message)))? {}
     }
     Ok(found)
 }
 
-fn request(family: u8) -> Vec<u8> {
+fn request(family: u8, states: u32) -> Vec<u8> {
     let length = u32::try_from(HEADER + REQUEST).expect("it is small");
     let mut bytes = Vec::with_capacity(HEADER + REQUEST);
     bytes.extend(length.to_ne_bytes());
@@ -70,26 +77,26 @@ fn request(family: u8) -> Vec<u8> {
     // The sequence and the port that answers go to, which the socket knows.
     bytes.extend([0; 8]);
     bytes.extend([family, TCP, WITH_INFO, 0]);
-    bytes.extend(EVERY_STATE.to_ne_bytes());
+    bytes.extend(states.to_ne_bytes());
     // Whatever the addresses and ports.
     bytes.resize(HEADER + REQUEST, 0);
     bytes
 }
 
-/// Takes in what one datagram of the kernel tells; says whether there are more.
-fn take(mut datagram: &[u8], found: &mut Vec<Connection>) -> io::Result<bool> {
+/// Passes the sockets in one datagram to `found`, and returns whether more datagrams follow.
+fn take(mut datagram: &[u8], mut found: impl FnMut(&[u8])) -> io::Result<bool> {
     let cut_off = || io::Error::new(io::ErrorKind::InvalidData, "truncated message");
     while let Some(&head) = datagram.first_chunk::<HEADER>() {
         let [l0, l1, l2, l3, k0, k1, ..] = head;
         let length = u32::from_ne_bytes([l0, l1, l2, l3]) as usize;
         let content = datagram.get(HEADER..length).ok_or_else(cut_off)?;
         match u16::from_ne_bytes([k0, k1]) {
-            NLMSG_DONE => return Ok(false),
-            NLMSG_ERROR => {
+            // A dump that fails after its start ends with the error code in NLMSG_DONE.
+            NLMSG_DONE | NLMSG_ERROR => {
                 let code = content.first_chunk().map(|code| i32::from_ne_bytes(*code)).ok_or_else(cut_off)?;
-                return Err(io::Error::from_raw_os_error(-code));
+                return if code < 0 { Err(io::Error::from_raw_os_error(-code)) } else { Ok(false) };
             }
-            BY_FAMILY => found.extend(Connection::read(content)),
+            BY_FAMILY => found(content),
             _ => {}
         }
         datagram = datagram.get(length.next_multiple_of(4)..).unwrap_or_default();
@@ -134,6 +141,17 @@ mod tests {
             assert!(Instant::now() < end, "{:?}", seen(namespace).await);
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
+    }
+
+    #[tokio::test]
+    async fn the_listeners_are_those_in_proc() {
+        let (namespace, _client, _server) = connected("127.0.0.1").await;
+        let compare = || {
+            let _listeners = ["127.0.0.2:81", "[::1]:82"].map(|address| TcpListener::bind(address).unwrap());
+            let in_proc = worker_core::listeners::listening(&crate::socket_tables::tcp().unwrap());
+            assert_eq!((in_proc.len(), tcp_listeners().unwrap()), (2, in_proc));
+        };
+        namespace.run(compare).await.unwrap();
     }
 
     #[tokio::test]

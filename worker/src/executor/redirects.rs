@@ -1,7 +1,7 @@
 //! Keeps a service task's published ports and routes directed at the addresses that its servers bind.
 //!
 //! The kernel does not announce listeners. They are read before the task becomes ready, when its ports change, and otherwise
-//! less often as it ages, because each read scans the node's whole TCP hash table.
+//! less often as it ages, because each read scans the node's hash tables of listeners.
 
 use super::{connections::namespace_of, node::Node};
 use crate::network::host_ports::{Listeners, PortError, host_ports};
@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
-use worker_core::{known::Known, network::redirects::Exposure, own_task::is_own};
+use worker_core::{network::redirects::Exposure, own_task::is_own};
 use worker_network::{NetworkError, PortOperation};
 
 const DELAY_MIN: Duration = Duration::from_millis(500);
@@ -55,7 +55,7 @@ pub(super) fn spawn(node: &Arc<Node>, task: &Task) -> AbortOnDropHandle<()> {
 
 /// Updates the redirects now.
 pub(super) async fn update(node: &Node, task: &Task) {
-    if let Some(exposure) = exposure(node, task, &node.networks.snapshot()) {
+    if let Some(exposure) = exposure(node, task) {
         // `follow` retries, and reports a failure that persists.
         let _ = poll(node, task, &exposure).await;
     }
@@ -65,7 +65,7 @@ async fn follow(node: Arc<Node>, task: Task) {
     let (mut known, started) = (node.networks.known(), Instant::now());
     let report = FaultReport { node: &node, task: &task };
     loop {
-        let read = || exposure(&node, &task, &node.networks.snapshot());
+        let read = || exposure(&node, &task);
         let current = read();
         let polled = match &current {
             Some(exposure) => Some(poll(&node, &task, exposure).await),
@@ -83,10 +83,11 @@ async fn follow(node: Arc<Node>, task: Task) {
 }
 
 /// Returns `None` for a task without ports, and for a standalone container, whose relays are on the host.
-fn exposure(node: &Node, task: &Task, known: &Known) -> Option<Exposure> {
+fn exposure(node: &Node, task: &Task) -> Option<Exposure> {
     let attachment = node.network.attachment(&task.id.to_string()).filter(|_| !is_own(task))?;
-    let ingress = known.tables().ingress().map(Arc::as_ref);
-    let exposure = Exposure::of((task.service, task.id), &attachment, &host_ports(&task.spec), ingress);
+    let ingress = node.networks.ingress();
+    let exposure =
+        Exposure::of((task.service, task.id), &attachment, &host_ports(&task.spec), ingress.as_deref());
     Some(exposure).filter(|it| it.ports().next().is_some())
 }
 

@@ -14,7 +14,7 @@ use worker_core::{
     listeners::{Listener, listening, sctp_listeners},
     network::{HostPort, Opening, PortKey, Protocol},
 };
-use worker_network::{Namespace, NamespaceError, Network, socket_tables};
+use worker_network::{Namespace, NamespaceError, Network, socket_tables, tcp_listeners};
 
 /// The first port that the system chooses for programs that ask for any, in a network namespace that was just made.
 const FIRST_CHOSEN_PORT: u16 = 32_768;
@@ -134,7 +134,9 @@ fn listens_at(address: IpAddr, host_ip: Option<HostIp>) -> bool {
 
 /// The sockets that wait for peers in the calling thread's network namespace.
 fn listeners() -> Result<BTreeMap<Protocol, Vec<Listener>>, PortError> {
-    let (tcp, udp) = (listening(&socket_tables::tcp()?), listening(&socket_tables::udp()?));
+    // CONFIG_INET_DIAG is optional.
+    let tcp = tcp_listeners().or_else(|_| socket_tables::tcp().map(|sockets| listening(&sockets)))?;
+    let udp = listening(&socket_tables::udp()?);
     // The table is missing unless the kernel has loaded SCTP.
     let sctp = sctp_listeners(&fs::read_to_string("/proc/thread-self/net/sctp/eps").unwrap_or_default());
     Ok(BTreeMap::from([(Protocol::Tcp, tcp), (Protocol::Udp, udp), (Protocol::Sctp, sctp)]))

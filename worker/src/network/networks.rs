@@ -136,6 +136,11 @@ impl Networks {
         self.known.borrow().clone()
     }
 
+    /// Returns the current table of the ingress network.
+    pub(crate) fn ingress(&self) -> Option<Arc<NetworkTable>> {
+        self.known.borrow().tables().ingress().cloned()
+    }
+
     /// Returns the descriptions of all local and cluster networks of this node.
     pub(crate) fn infos(&self) -> Vec<NetworkInfo> {
         self.known.borrow().all_tables().map(|(_, table)| table.info.clone()).collect()
