@@ -77,12 +77,13 @@ pub(crate) async fn forget(
     let path = namespace.path().to_owned();
     namespace
         .run(move || {
-            if is_none_tracked() {
+            let count = tracked_count();
+            if count == 0 {
                 return Ok(Vec::new());
             }
             let tracking = Tracking::open(&path)?;
             let mut forgotten = Vec::new();
-            for connection in tracking.list(&sought)? {
+            for connection in tracking.list(&sought, count)? {
                 if let Some(tracked) = connection.tracked().filter(|tracked| is_stale(&tracked.flow)) {
                     tracking.forget(connection)?;
                     forgotten.push(tracked);
@@ -102,25 +103,27 @@ pub(crate) async fn find_all(
     let path = namespace.path().to_owned();
     namespace
         .run(move || {
-            if is_none_tracked() {
+            let count = tracked_count();
+            if count == 0 {
                 return Ok(Vec::new());
             }
-            let listed = Tracking::open(&path)?.list(&sought)?;
+            let listed = Tracking::open(&path)?.list(&sought, count)?;
             Ok(listed.iter().filter_map(Connection::tracked).filter(is_wanted).collect())
         })
         .await?
 }
 
-/// Tells whether the namespace of the calling thread has no connections at all: a list takes the kernel through the buckets
-/// of all namespaces.
-fn is_none_tracked() -> bool {
-    fs::read_to_string(COUNT).is_ok_and(|count| count.trim() == "0")
+/// Returns the number of connections in the calling thread's namespace, or the maximum if that is unknown.
+fn tracked_count() -> usize {
+    fs::read_to_string(COUNT).ok().and_then(|count| count.trim().parse().ok()).unwrap_or(usize::MAX)
 }
 
 /// Finds out whether the kernel lists connections at all.
 pub(crate) async fn try_listing(namespace: &Namespace) -> Result<(), ConntrackError> {
     let path = namespace.path().to_owned();
-    namespace.run(move || Tracking::open(&path)?.list(&[ConntrackQuery::Any].into()).map(drop)).await?
+    namespace
+        .run(move || Tracking::open(&path)?.list(&[ConntrackQuery::Any].into(), usize::MAX).map(drop))
+        .await?
 }
 
 /// A socket to connection tracking, blocking.
@@ -135,10 +138,14 @@ impl<'a> Tracking<'a> {
         Ok(Self { socket: NetfilterSocket::open().map_err(failed)?, namespace })
     }
 
-    /// Lists connections, at least those that are sought.
-    fn list(&self, sought: &BTreeSet<ConntrackQuery>) -> Result<Vec<Connection>, ConntrackError> {
+    /// Lists at least the connections that are sought, of `count` in total.
+    fn list(
+        &self,
+        sought: &BTreeSet<ConntrackQuery>,
+        count: usize,
+    ) -> Result<Vec<Connection>, ConntrackError> {
         let mut listed = Vec::new();
-        for Listing { family, like, same } in listings(sought) {
+        for Listing { family, like, same } in listings(sought, count) {
             let messages = self.ask("list", family, (ConntrackMessage::Get(like), &same), NLM_F_DUMP)?;
             listed.extend(messages.into_iter().map(Connection::of));
         }

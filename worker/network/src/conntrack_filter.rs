@@ -25,8 +25,11 @@ const DESTINATION_PORT: u32 = 1 << 5;
 /// `NLA_F_NESTED`.
 const NESTED: u16 = 1 << 15;
 
-/// Each list takes the kernel through all it tracks: instead of more than this many, one of everything is asked for.
+/// The most dumps of one query. Each scans the hash table of all namespaces.
 const LISTS_MAX: usize = 8;
+
+/// Reading about this many connections costs as much as one more scan.
+const CONNECTIONS_PER_LIST: usize = 1000;
 
 /// A list that the kernel is asked for.
 #[derive(Debug, PartialEq, Eq)]
@@ -38,14 +41,14 @@ pub(crate) struct Listing {
     pub(crate) same: Vec<u8>,
 }
 
-/// Decides which lists have all that is sought. A connection may be in two of them.
-pub(crate) fn listings(sought: &BTreeSet<ConntrackQuery>) -> Vec<Listing> {
+/// Returns the cheapest dumps that cover a query, among `tracked` connections. A connection may be in two of them.
+pub(crate) fn listings(sought: &BTreeSet<ConntrackQuery>, tracked: usize) -> Vec<Listing> {
     let mut narrow: Vec<Listing> = Vec::new();
     for sought in sought {
         let Some(more) = of(*sought) else { return vec![Listing::all(NetfilterProtoFamily::Unspec)] };
         narrow.extend(more.into_iter().filter(|listing| !narrow.contains(listing)).collect::<Vec<_>>());
     }
-    match narrow.len() <= LISTS_MAX {
+    match narrow.len() <= tracked.div_ceil(CONNECTIONS_PER_LIST).min(LISTS_MAX) {
         true => narrow,
         false => vec![Listing::all(NetfilterProtoFamily::Unspec)],
     }

@@ -30,7 +30,12 @@ async fn a_connection_that_took_the_place_of_a_stale_one_is_kept() {
     let server = namespace.run(|| UdpSocket::bind("0.0.0.0:0").unwrap()).await.unwrap();
     let speak = || client.send_to(b"?", ("127.0.0.9", server.local_addr().unwrap().port())).unwrap();
     let list = || async {
-        let list = || Tracking::open(Path::new("test")).unwrap().list(&[ConntrackQuery::Any].into()).unwrap();
+        let list = || {
+            Tracking::open(Path::new("test"))
+                .unwrap()
+                .list(&[ConntrackQuery::Any].into(), usize::MAX)
+                .unwrap()
+        };
         namespace.run(list).await.unwrap()
     };
     let forget = |connections: Vec<Connection>| async {
@@ -60,7 +65,8 @@ async fn the_kernel_lists_what_is_sought_and_nothing_else() {
         format!("table {TABLE} {{ chain look {{ type filter hook output priority 0; ct state new; }}; }}");
     nft.load(&namespace, TABLE, format!("table {TABLE} {{}}\ndelete table {TABLE}\n{table}")).await.unwrap();
     let listed = |sought: ConntrackQuery| {
-        let list = move || Tracking::open(Path::new("test")).unwrap().list(&[sought].into()).unwrap();
+        let list =
+            move || Tracking::open(Path::new("test")).unwrap().list(&[sought].into(), usize::MAX).unwrap();
         let to = |connection: &Connection| connection.tracked().unwrap().flow.destination.to_string();
         let listing = namespace.run(list);
         async move { listing.await.unwrap().iter().map(to).collect::<BTreeSet<_>>() }
@@ -106,8 +112,9 @@ fn what_would_take_many_lists_is_sought_in_one_of_everything() {
     let ports = |count: u16| {
         (1..=count).map(|port| PortKey { protocol: Protocol::Tcp, port: port.try_into().unwrap() })
     };
-    let lists = |count| listings(&ports(count).map(ConntrackQuery::To).collect()).len();
-    assert_eq!([lists(0), lists(4), lists(5)], [0, 8, 1]);
+    let lists = |count, tracked| listings(&ports(count).map(ConntrackQuery::To).collect(), tracked).len();
+    assert_eq!([0, 4, 5].map(|count| lists(count, 100_000)), [0, 8, 1]);
+    assert_eq!([0, 4, 5].map(|count| lists(count, 100)), [0, 1, 1]);
     let v6 = ["::1", "::2"].map(|address| ConntrackQuery::AnsweredBy(address.parse().unwrap()));
-    assert_eq!(listings(&v6.into()).len(), 1, "the same list for both");
+    assert_eq!(listings(&v6.into(), 100_000).len(), 1, "the same list for both");
 }
