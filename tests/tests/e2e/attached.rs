@@ -71,10 +71,12 @@ fn containers_of_two_nodes_and_a_service_reach_each_other_also_while_a_daemon_is
 
     cluster.shoal_on("w2", &["run", "-d", "--name", "third", "test:1"])?;
     let third = container(&cluster, "w2", "third")?;
+    let without_third = held(&cluster)?;
     cluster.shoal_on("w2", &["network", "connect", "--alias", "late", "back", "third"])?;
     ensure!(third.http("http://sql/")? == "db", "{}", third.sh("ip -o addr")?);
     cluster.wait_until("it is found", SOON, || Ok(db.resolve("late")?.len() == 1))?;
     cluster.shoal_on("w2", &["network", "disconnect", "back", "third"])?;
+    ensure!(held(&cluster)? == without_third, "it still has its address");
     ensure!(third.resolve("sql").is_err(), "the names are still known");
 
     // Each run has a new lease, and a fixed address is requested again.

@@ -99,7 +99,13 @@ impl StandaloneContainers {
         self.reconnect(task).await?;
         self.announce(container.id, &endpoints);
         drop(lock);
-        self.until_applied(container.id).await
+        self.until_applied(container.id).await?;
+        let _lock = self.lock(container.id).await;
+        // Another request may have connected it again.
+        let task = self.0.board.own_task(container.id);
+        let is_connected = |id| task.as_ref().and_then(|it| it.connection(id)).is_some_and(|it| !it.leaving);
+        self.return_leases_of(container.id, |id| removed.id() == Some(id) && !is_connected(id)).await;
+        Ok(())
     }
 
     /// Removes the cluster's networks from a node that has left it, and disconnects all containers from them. Idempotent.

@@ -63,7 +63,7 @@ impl StandaloneContainers {
         } else {
             blocking(move || node.volumes.keep_of_task(id)).await?;
         }
-        self.return_leases_of(id).await;
+        self.return_leases_of(id, |_| true).await;
         self.wish(LocalCommand::Remove(id)).await?;
         self.0.board.until(id, |state| state.is_none()).await;
         Ok(())

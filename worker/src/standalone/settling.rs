@@ -3,7 +3,7 @@
 use super::{PlaceError, StandaloneContainers, StandaloneError, uplink::Uplink};
 use proto::{
     error_chain::Chain,
-    model::{Alias, Task, TaskId},
+    model::{Alias, NetworkId, Task, TaskId},
     wire::{AttachContainerRequest, WantedAddress},
 };
 use std::time::Duration;
@@ -101,12 +101,12 @@ impl StandaloneContainers {
         }
     }
 
-    /// Returns the leases of a container that is being removed, so that its networks can be removed right afterwards. The
-    /// caller holds the container's lock.
-    pub(super) async fn return_leases_of(&self, container: TaskId) {
+    /// Returns a container's leases in the networks that it has left, so that these can be removed right afterwards. The caller
+    /// holds the container's lock.
+    pub(super) async fn return_leases_of(&self, container: TaskId, has_left: impl Fn(NetworkId) -> bool) {
         let leases = || {
             let mut leases = attached::told(self.0.node.networks.snapshot().tables(), self.0.id);
-            leases.retain(|lease| lease.container == container);
+            leases.retain(|lease| lease.container == container && has_left(lease.network));
             leases
         };
         if leases().is_empty() {
