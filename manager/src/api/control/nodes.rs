@@ -7,7 +7,7 @@ use crate::{
 };
 use manager_core::{queries::find, requests::node, state::Refusal};
 use proto::{
-    model::{Node, NodeSpec, Role},
+    model::{Node, NodeId, NodeSpec, Role},
     wire::{
         self, GetNodeRequest, ListNodesRequest, ListNodesResponse, RemoveNodeRequest, RemoveNodeResponse,
         UpdateNodeRequest,
@@ -17,8 +17,8 @@ use std::time::Duration;
 use tonic::{Request, Status};
 use tracing::info;
 
-/// How long a promotion waits for a node that has just joined.
-const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a request waits for a node that has just joined, or was just demoted.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl ControlService {
     pub(super) async fn list_nodes(&self, _: Request<ListNodesRequest>) -> Result<ListNodesResponse, Status> {
@@ -44,15 +44,8 @@ impl ControlService {
         let (target, role) =
             find::node(&self.state().await?, &name).map(|node| (node.id, node.spec.role)).map_err(of_find)?;
         if (role, spec.role) == (Role::Worker, Role::Manager) {
-            // `swarm join` returns before the agent has reported its feature level. After the timeout, the rules reject the update.
-            let mut states = self.store.watch();
-            let registered = async {
-                states
-                    .wait_for(|state| state.node(target).is_none_or(|node| node.has_registered()))
-                    .await
-                    .is_ok()
-            };
-            let _ = tokio::time::timeout(REGISTRATION_TIMEOUT, registered).await;
+            // `swarm join` returns before the agent has reported its feature level.
+            self.await_node(target, Node::has_registered).await;
         }
         self.refresh_unwritten(Some(target)).await?;
         let id = loop {
@@ -83,12 +76,22 @@ impl ControlService {
         request: Request<RemoveNodeRequest>,
     ) -> Result<RemoveNodeResponse, Status> {
         let RemoveNodeRequest { node: name, force } = request.into_inner();
+        let target = find::node(&self.state().await?, &name).map_err(of_find)?.id;
+        // `node demote` returns before the node has left the Raft group.
+        self.await_node(target, |node| node.spec.role == Role::Manager || node.manager.is_none()).await;
         let state = self.state().await?;
         let found = find::node(&state, &name).map_err(of_find)?;
         let transactions = node::remove(&state, found, force, self.clock.now()).map_err(of_node)?;
         self.store.propose_all(transactions).await.map_err(of_propose)?;
         info!(node = %found.id, force, "node removed");
         Ok(RemoveNodeResponse {})
+    }
+
+    /// Waits until a node is settled or gone. After the timeout, the rules reject the request.
+    async fn await_node(&self, id: NodeId, is_settled: impl Fn(&Node) -> bool) {
+        let mut states = self.store.watch();
+        let settled = states.wait_for(|state| state.node(id).is_none_or(|node| is_settled(node)));
+        drop(tokio::time::timeout(SETTLE_TIMEOUT, settled).await);
     }
 
     /// Converts a node for clients, adding what is not replicated: leadership, reachability and certificate validity.

@@ -33,9 +33,7 @@ impl Command {
 
     /// Returns whether it may be repeated until the cluster has caught up with the previous command.
     pub fn may_repeat(&self) -> bool {
-        ["curl", "shoal status", "shoal node ls", "shoal node rm"]
-            .iter()
-            .any(|start| self.line.starts_with(start))
+        ["curl", "shoal status", "shoal node ls"].iter().any(|start| self.line.starts_with(start))
     }
 
     /// Returns the first expected line that the output lacks.

@@ -179,9 +179,7 @@ impl<'a> Year<'a> {
         }
         let manager = NODES.into_iter().find(|name| name != dead).context("no node is left")?;
         cluster.shoal_on(manager, &["node", "demote", dead])?;
-        cluster.wait_until("the node is removed", SOON, || {
-            cluster.shoal_on(manager, &["node", "rm", dead]).map(|_| true)
-        })?;
+        cluster.shoal_on(manager, &["node", "rm", dead])?;
         // The repaired server joins again. Its outdated volumes must not come back into use.
         cluster.on(cluster.node(dead).with_program(&self.daemon).start())?;
         forget_neighbors(cluster)?;
