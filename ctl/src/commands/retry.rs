@@ -3,15 +3,16 @@
 
 use super::Session;
 use crate::{client::Client, error::CliError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tonic::{Code, Status};
 
 /// How often a change is tried. Others that change the same object win at most as often as they are
 /// many, and loops write their progress beside a spec a few times a second.
 const TRIES: usize = 10;
-/// How often it is looked how far the cluster is.
-const LOOK_EVERY: Duration = Duration::from_millis(300);
-/// How often the managers are looked for after they were lost: for a minute.
+/// The first and the longest delay between two polls.
+const POLL_DELAY_MIN: Duration = Duration::from_millis(10);
+const POLL_DELAY_MAX: Duration = Duration::from_millis(300);
+/// The number of polls after the managers were lost, which take about a minute.
 const LOOKS_IN_VAIN_MAX: usize = 200;
 
 /// Reads, edits and sends, until the version that was read is the one that is changed.
@@ -26,13 +27,13 @@ pub async fn while_stale<T>(change: impl AsyncFn() -> Result<T, CliError>) -> Re
     change().await
 }
 
-/// Looks how far the cluster is until there is nothing to wait for any more, whichever managers answer.
+/// Polls until `look` returns a result, and reconnects if the managers are lost. Polling adds at most a quarter to the wait.
 pub async fn until_over<T>(
     session: &Session,
     client: &mut Client,
     mut look: impl AsyncFnMut(&Client) -> Result<Option<T>, Status>,
 ) -> Result<T, CliError> {
-    let mut in_vain = 0;
+    let (mut in_vain, started) = (0, Instant::now());
     loop {
         match look(client).await {
             Ok(Some(end)) => return Ok(end),
@@ -46,7 +47,7 @@ pub async fn until_over<T>(
             }
             Err(status) => return Err(CliError::cluster(status)),
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep((started.elapsed() / 4).clamp(POLL_DELAY_MIN, POLL_DELAY_MAX)).await;
     }
 }
 
