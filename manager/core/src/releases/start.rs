@@ -14,7 +14,7 @@ use crate::{
     },
     state::{
         Change, Expect, ObjectId, State, Transaction,
-        derived::{claims::claims, health_grace::has_starting_writer},
+        derived::{claims::claims, health_grace::unready_writers},
         records::releases::{Options, Origin, Outcome, Phase, Progress, Release, RouteCheck},
     },
 };
@@ -92,7 +92,7 @@ pub fn deploy(
     }
     release.progress = follow(state, &whole, &release.spec, latest, now, |_| Phase::Waiting);
     // A rollback that skipped a writer has succeeded without it.
-    for writer in services(state, &release.spec).filter(|it| has_starting_writer(state, it)) {
+    for writer in services(state, &release.spec).filter(|it| unready_writers(state, it).next().is_some()) {
         let name = &writer.spec.name;
         release.progress.services.entry(name.clone()).or_insert(batch::applied_phase(&whole, name, now));
     }

@@ -279,6 +279,12 @@ impl ServiceBuilder {
         self
     }
 
+    /// Adds an environment variable.
+    pub fn env(mut self, variable: &str) -> Self {
+        self.0.task.container.env.push(variable.to_owned());
+        self
+    }
+
     /// Sets how important it is.
     pub fn priority(mut self, value: i32) -> Self {
         self.0.priority.value = value;

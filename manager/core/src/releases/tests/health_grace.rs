@@ -114,10 +114,14 @@ fn deploying_again_does_not_succeed_while_a_skipped_writer_is_starting() {
 
 #[test]
 fn errors_roll_back_a_starting_replica_only_if_its_version_already_serves_from_the_same_data() {
-    for (volume, expected) in
-        [("uploads", RolloutState::RollingBack), ("data-{{.Task.Slot}}", RolloutState::Paused)]
-    {
-        let web = |image| service("web").replicas(2).route("shop.test", 80).volume(volume).image(image);
+    for (volume, variable, expected) in [
+        ("uploads", "A=b", RolloutState::RollingBack),
+        ("data-{{.Task.Slot}}", "A=b", RolloutState::Paused),
+        ("data", "PGDATA=/data/{{.Task.Slot}}", RolloutState::Paused),
+    ] {
+        let web = |image| {
+            service("web").replicas(2).route("shop.test", 80).volume(volume).env(variable).image(image)
+        };
         let mut shop = Shop::empty();
         shop.deploy(stack("shop").service(web("app:1")), ORDERED);
         shop.deploy(stack("shop").service(web(SLOW_IMAGE)), ROLLS_BACK);

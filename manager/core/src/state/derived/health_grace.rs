@@ -34,11 +34,16 @@ fn has_fallback(state: &State, stack: &Stack, task: &Task) -> bool {
     is_update && (rolls_back || service.replicas().is_some_and(|replicas| replicas > 1))
 }
 
-/// Returns whether a service has a task that writes data and has not been healthy yet. No automatic rollback may stop it.
+/// Returns whether a service has a task that may be importing or recovering data. No automatic rollback may stop it.
 pub(crate) fn has_starting_writer(state: &State, service: &Service) -> bool {
+    unready_writers(state, service).any(|task| !has_running_peer(state, task))
+}
+
+/// Returns the tasks of a service's current version that write data and have not been healthy yet.
+pub(crate) fn unready_writers<'a>(state: &'a State, service: &'a Service) -> impl Iterator<Item = &'a Task> {
     let has_check =
         !matches!(service.spec.task.container.health.kind, ProbeKind::Image | ProbeKind::Disabled);
-    state.tasks_of(service.id).any(|task| {
+    state.tasks_of(service.id).map(AsRef::as_ref).filter(move |task: &&Task| {
         let awaits_port = task.status.reason == Some(TaskReason::NotListening);
         task.health_grace
             && task.task_version == service.task_version
@@ -46,25 +51,36 @@ pub(crate) fn has_starting_writer(state: &State, service: &Service) -> bool {
             && task.status.state == TaskState::Starting
             && task.status.health.as_ref().map_or(has_check || awaits_port, |health| !health.ready)
             && writes_data(&task.spec)
-            && !has_running_peer(state, task)
     })
 }
 
 /// Returns whether a task of the same version has become healthy on the same data, which then needs no import or recovery.
 fn has_running_peer(state: &State, task: &Task) -> bool {
-    let is_shared = |mount: &Mount, peer: &Task| match &mount.kind {
-        MountKind::Bind { source, .. } | MountKind::Volume { name: Some(source), .. } => {
-            !Template::is_in(source) && (peer.node == task.node || Claim::of(mount).is_none())
+    let container = &task.spec.task.container;
+    let data = || container.mounts.iter().filter(|mount| is_writable_data(mount));
+    // A variable such as `PGDATA` can give each slot its own directory.
+    !container.env.iter().any(|variable| Template::is_in(variable))
+        && state.tasks_of(task.service).any(|peer| {
+            peer.task_version == task.task_version
+                && peer.is_runnable()
+                && peer.status.state == TaskState::Running
+                && data().all(|mount| is_shared(mount, peer.node == task.node))
+        })
+}
+
+/// Returns whether a mount certainly shows two replicas the same files.
+fn is_shared(mount: &Mount, on_same_node: bool) -> bool {
+    match &mount.kind {
+        MountKind::Bind { source, .. } => on_same_node && !Template::is_in(source),
+        MountKind::Volume { name: Some(name), options } if options.plugin.is_none() => {
+            let device = options.device.as_ref();
+            let of_device = device.into_iter().flat_map(|it| [&it.source, &it.options]);
+            let mut texts = of_device.chain(&options.subpath).chain([name, &mount.target]);
+            let is_remote = device.is_some_and(|it| ["nfs", "nfs4", "cifs"].contains(&it.kind.as_str()));
+            (on_same_node || is_remote) && !texts.any(|text| Template::is_in(text))
         }
         _ => false,
-    };
-    let data = || task.spec.task.container.mounts.iter().filter(|mount| is_writable_data(mount));
-    state.tasks_of(task.service).any(|peer| {
-        peer.task_version == task.task_version
-            && peer.is_runnable()
-            && peer.status.state == TaskState::Running
-            && data().all(|mount| is_shared(mount, peer))
-    })
+    }
 }
 
 fn writes_data(spec: &ServiceSpec) -> bool {
