@@ -18,6 +18,8 @@ use tonic::Status;
 
 /// How long a deployment waits for proxies and certificates.
 const WAIT_MAX: Duration = Duration::from_secs(60);
+/// The time that other nodes get to publish their ports. The list of routes waits only for the proxies.
+const PUBLISH_DELAY: Duration = Duration::from_millis(300);
 
 /// The time after which it prints what it waits for.
 const NOTICE_AFTER: Duration = Duration::from_secs(2);
@@ -82,13 +84,12 @@ async fn wait(
 ) -> Result<ListRoutesResponse, CliError> {
     let waits = !args.is_detached();
     let (started, mut has_noted) = (Instant::now(), args.quiet);
-    let (mut last, mut was_ready) = (None, false);
+    let (mut last, mut ready_since) = (None, None);
     let polling = until_over(session, &mut client, async |client| {
         let listed = route_report::of_services(list(client).await?, services);
         let is_ready = !route_report::is_pending(&listed);
-        // The list waits for the proxies, but not for other nodes to publish their ports, so one more poll precedes the URLs.
-        let is_over = !waits || (is_ready && was_ready);
-        was_ready = is_ready;
+        ready_since = is_ready.then(|| ready_since.unwrap_or_else(Instant::now));
+        let is_over = !waits || ready_since.is_some_and(|since| since.elapsed() >= PUBLISH_DELAY);
         last = Some(listed);
         if !is_ready && waits && !has_noted && started.elapsed() >= NOTICE_AFTER {
             has_noted = true;
