@@ -101,10 +101,10 @@ impl StandaloneContainers {
         drop(lock);
         self.until_applied(container.id).await?;
         let _lock = self.lock(container.id).await;
-        // Another request may have connected it again.
-        let task = self.0.board.own_task(container.id);
-        let is_connected = |id| task.as_ref().and_then(|it| it.connection(id)).is_some_and(|it| !it.leaving);
-        self.return_leases_of(container.id, |id| removed.id() == Some(id) && !is_connected(id)).await;
+        // A container that is still starting has not left yet, and another request may have connected it again.
+        let task = self.0.board.own_task(container.id).filter(is_active);
+        let has_left = |id| task.as_ref().is_none_or(|it| it.addresses.iter().all(|held| held.network != id));
+        self.return_leases_of(container.id, |id| removed.id() == Some(id) && has_left(id)).await;
         Ok(())
     }
 
