@@ -158,6 +158,8 @@ impl Ledger {
     /// Every task, with the status that was last recorded.
     pub fn tasks(&self) -> Result<Vec<Task>, LedgerError> {
         let mut cache = self.cache();
+        // The cache of a closed store may be outdated.
+        self.disk.get(FORMAT, FORMAT_KEY).map_err(LedgerError::Read)?;
         let tasks = match cache.take() {
             Some(tasks) => tasks,
             None => self.rows(TASKS)?,
