@@ -184,7 +184,12 @@ impl<'a> Year<'a> {
         cluster.on(cluster.node(dead).with_program(&self.daemon).start())?;
         forget_neighbors(cluster)?;
         cluster.shoal_on(dead, &["swarm", "leave", "--force"])?;
-        cluster.join(dead, manager, "manager")
+        // An unoptimized build replays the year's Raft log for longer than `swarm join` waits for a manager.
+        cluster.join(dead, manager, "worker")?;
+        cluster.shoal_on(manager, &["node", "promote", dead])?;
+        cluster.wait_until("the node is a manager again", 10 * SOON, || {
+            Ok(self.shop.shoal(&["node", "ls", "--filter", &format!("name={dead}")])?.contains("Reachable"))
+        })
     }
 
     fn await_health(&self) -> Result<()> {
