@@ -8,7 +8,7 @@ use crate::{
 };
 use proto::{
     feature_level::PREVIOUS_LEVEL,
-    model::{FailureAction, RolloutOrder, RolloutState, TaskState},
+    model::{FailureAction, RolloutOrder, TaskState},
 };
 use std::time::Duration;
 
@@ -114,10 +114,10 @@ fn deploying_again_does_not_succeed_while_a_skipped_writer_is_starting() {
 
 #[test]
 fn errors_roll_back_a_starting_replica_only_if_its_version_already_serves_from_the_same_data() {
-    for (volume, variable, expected) in [
-        ("uploads", "A=b", RolloutState::RollingBack),
-        ("data-{{.Task.Slot}}", "A=b", RolloutState::Paused),
-        ("data", "PGDATA=/data/{{.Task.Slot}}", RolloutState::Paused),
+    for (volume, variable, is_skipped) in [
+        ("uploads", "A=b", false),
+        ("data-{{.Task.Slot}}", "A=b", true),
+        ("data", "PGDATA=/data/{{.Task.Slot}}", true),
     ] {
         let web = |image| {
             service("web").replicas(2).route("shop.test", 80).volume(volume).env(variable).image(image)
@@ -137,6 +137,8 @@ fn errors_roll_back_a_starting_replica_only_if_its_version_already_serves_from_t
         for transaction in rates.judge(&shop.0.state, shop.0.now) {
             shop.0.apply(&transaction);
         }
-        assert_eq!(shop.0.service(web.id).rollout.as_ref().unwrap().state, expected, "{volume}");
+        shop.wait();
+        assert_eq!(shop.failure(2).reason.contains("the rollback skips web"), is_skipped, "{volume}");
+        assert_eq!(shop.running("web") == ["app:1"; 2], !is_skipped, "{volume}");
     }
 }
