@@ -52,12 +52,20 @@ impl<'a> Shop<'a> {
         let manager = format!("{}:2377", cluster.node("m1").addr());
         shop.shoal(&["context", "create", "--host", &manager, "--token", &token, "prod"])?;
         shop.shoal(&["context", "use", "prod"])?;
-        for archive in
-            [images::example("1"), images::python(), images::database("postgres"), images::database("redis")]
-        {
-            shop.shoal(&["image", "load", "-q", "-i", &archive?.display().to_string()])?;
+        for archive in Self::base_images()? {
+            shop.shoal(&["image", "load", "-q", "-i", &archive.display().to_string()])?;
         }
         Ok(shop)
+    }
+
+    /// Returns the archives of the images that a real project would pull from Docker Hub.
+    pub fn base_images() -> Result<[PathBuf; 4]> {
+        Ok([
+            images::example("1")?,
+            images::python()?,
+            images::database("postgres")?,
+            images::database("redis")?,
+        ])
     }
 
     /// Runs a command as the operator, in the project directory.

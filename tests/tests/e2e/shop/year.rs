@@ -86,6 +86,8 @@ impl<'a> Year<'a> {
         cluster.ignore_machine_load()?;
         NODES[1..].iter().try_for_each(|name| cluster.join(name, "m1", "manager"))?;
         let shop = Shop::prepare(cluster)?;
+        // There is no registry, and after a reboot the context may use any manager.
+        Shop::base_images()?.iter().try_for_each(|archive| cluster.load_on(&NODES, archive))?;
         // The Compose file stays as it is. This only gives the site its name.
         let routes = format!(
             "services:\n  web: {{x-routes: ['{HOST}:8000']}}\n  nginx: {{x-routes: ['{HOST}/media:8080']}}\n"
