@@ -4,8 +4,8 @@ use crate::{
     model::{
         self, Template,
         anonymous_volumes::{
-            ADOPTED_LABEL, FROM_FILE, FROM_IMAGE, KEPT_LABEL, generation, in_first_slot, is_same_target,
-            source,
+            ADOPTED_LABEL, FROM_FILE, FROM_IMAGE, KEPT_LABEL, UNREAD_LABEL, generation, in_first_slot,
+            is_same_target, source,
         },
         mount_options::ANYWHERE_LABEL,
     },
@@ -25,7 +25,9 @@ pub struct Inputs<'a> {
     pub may_add: bool,
     /// The `VOLUME` paths of its image.
     pub declared: &'a [String],
-    /// Those of the deployed image, if it could be read.
+    /// Whether reading its image failed.
+    pub is_unreadable: bool,
+    /// The `VOLUME` paths of the deployed image, if it could be read.
     pub declared_before: Option<&'a [String]>,
     /// The names of the cluster's volumes.
     pub existing: &'a [String],
@@ -36,6 +38,12 @@ pub struct Inputs<'a> {
 /// Returns whether a service keeps anonymous volumes. Each task of a job has its own.
 pub fn keeps_volumes(spec: &ServiceSpec) -> bool {
     matches!(spec.mode, None | Some(Mode::Replicated(_) | Mode::Global(_)))
+}
+
+/// Returns a service's image.
+pub fn image_of(spec: &ServiceSpec) -> &str {
+    let container = spec.task.as_ref().and_then(|task| task.container.as_ref());
+    container.map_or("", |container| &container.image)
 }
 
 /// Returns a service's mounts.
@@ -67,7 +75,26 @@ pub fn named(spec: &ServiceSpec, inputs: &Inputs<'_>) -> ServiceSpec {
     }
     let mut spec = spec.clone();
     spec.task.get_or_insert_default().container.get_or_insert_default().mounts = mounts;
+    if is_unread(&spec, inputs) {
+        spec.labels.insert(UNREAD_LABEL.to_owned(), "true".to_owned());
+    } else {
+        spec.labels.remove(UNREAD_LABEL);
+    }
     spec
+}
+
+/// Returns whether a service's image has never been read. A registry outage does not mark a service that keeps its image.
+fn is_unread(spec: &ServiceSpec, inputs: &Inputs<'_>) -> bool {
+    let was_unread = inputs.deployed.is_some_and(|it| it.labels.contains_key(UNREAD_LABEL));
+    let is_new = inputs.deployed.map(image_of) != Some(image_of(spec));
+    if inputs.may_add { inputs.is_unreadable && (was_unread || is_new) } else { was_unread }
+}
+
+/// Returns the `VOLUME` paths without a mount that prevent a task's start, because their data would end with it.
+pub fn unkept<'a>(spec: &model::ServiceSpec, mut uncovered: Vec<&'a str>) -> Vec<&'a str> {
+    let is_guarded = spec.labels.contains_key(UNREAD_LABEL) && !spec.mode.is_job();
+    uncovered.retain(|path| is_guarded && !is_temporary_target(path));
+    uncovered
 }
 
 /// Returns the named form of a mount, or `None` if it is not kept.

@@ -1,5 +1,6 @@
 //! Asks the daemon what an image's name stands for now, so that every node runs the same, at any time.
 
+pub use proto::kept_volumes::image_of;
 use proto::{
     client::Client,
     wire::{RegistryLogin, ResolveImageRequest, ResolveImageResponse, ServiceSpec},
@@ -55,12 +56,6 @@ async fn send(client: &Client, image: &str, options: ResolveImageRequest) -> Res
         ),
     };
     ResolveImageResponse { reference: image.to_owned(), warning, ..Default::default() }
-}
-
-/// The image that a spec names.
-pub fn image_of(spec: &ServiceSpec) -> &str {
-    let container = spec.task.as_ref().and_then(|task| task.container.as_ref());
-    container.map_or("", |container| &container.image)
 }
 
 /// Writes what was found out into a service's spec.

@@ -29,7 +29,7 @@ pub trait LookUp: Send + Sync + 'static {
     /// Checks that an external registry or its mirror serves an image for the given credentials. The error is a message for users.
     fn check_access<'a>(&'a self, check: &'a RegistryCheck) -> BoxFuture<'a, Result<(), String>>;
 
-    /// Returns the `VOLUME` paths of an image, if it can be read. Its registry is queried only for a digest.
+    /// Returns the `VOLUME` paths of an image, if it can be read from this node, the cluster or its registry.
     fn declared_volumes<'a>(
         &'a self,
         image: &'a str,

@@ -15,6 +15,8 @@ pub const FROM_FILE: &str = "file";
 pub const ADOPTED_LABEL: &str = "shoal.anonymous.adopted";
 /// The volume label of one whose first slot is also mounted by `pre_start` steps or through `volumes_from`.
 pub const INHERITED_LABEL: &str = "shoal.anonymous.inherited";
+/// The label of a service whose image the managers could not read. Its tasks do not start with a `VOLUME` that is not kept.
+pub const UNREAD_LABEL: &str = "shoal.image-unread";
 
 const SLOT: &str = "{{.Task.Slot}}";
 /// Leaves space in a volume's name for the service's, and for the suffix of a retired copy.

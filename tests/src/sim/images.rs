@@ -33,7 +33,8 @@ impl Registry {
         }
         let name = &request.question.image;
         let digest = self.digest(name);
-        let found = FoundImage { reference: format!("{name}@{digest}"), platforms: Vec::new() };
+        let found =
+            FoundImage { reference: format!("{name}@{digest}"), platforms: Vec::new(), volumes: Vec::new() };
         let newest = (request.known.as_deref() != Some(digest)).then_some(found);
         Ok(Look { newest, present: None })
     }

@@ -2,7 +2,7 @@
 //! devices and secrets.
 
 use super::{
-    mounts::{self, MountRequest, Resolved, VolumeUse},
+    mounts::{self, MountRequest, ResolveError, Resolved, VolumeUse},
     of_node,
     pinned_image::PinnedImage,
     prepare::{Preparation, PrepareError},
@@ -10,6 +10,7 @@ use super::{
 };
 use proto::{
     blocking,
+    kept_volumes::unkept,
     model::{BindOptions, TaskReason, standalone::ContainerOptions},
 };
 use std::path::PathBuf;
@@ -171,6 +172,10 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         volume_driver: &str,
     ) -> Result<Resolved, PrepareError> {
         let (node, task, spec) = (self.node.clone(), self.task.id, self.task.spec.clone());
+        let paths = unkept(&spec, image.config.uncovered_volumes(&spec.task.container.mounts));
+        if usage == VolumeUse::ServiceTask && !paths.is_empty() {
+            return Err(ResolveError::Unkept { paths: paths.join(", ") }.into());
+        }
         let (config, layers, driver) = (image.config.clone(), image.layers.clone(), volume_driver.to_owned());
         let resolve = move || {
             let container = node.runtime.dir(task);

@@ -48,6 +48,11 @@ pub(crate) enum ResolveError {
     Replicated { source_path: String, current: PathBuf },
     #[error("the image declares a volume that cannot be mounted; mount something else there")]
     Declared(#[source] MountError),
+    #[error(
+        "the data in the image's VOLUME {paths} would be lost with this task, because the managers could not read the image: \
+         deploy or update the service again, or mount a volume there"
+    )]
+    Unkept { paths: String },
     #[error(transparent)]
     Volume(#[from] VolumeError),
 }

@@ -18,6 +18,7 @@ use proto::{
 };
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
+use tonic::Status;
 use worker_images::{
     BasicAuth, PullOptions, Reference, ReferenceError, RemoteImage, list_tags, look_up, look_up_news,
 };
@@ -38,6 +39,14 @@ impl ImageLookup {
         let auth = login.map(|login| BasicAuth { username: login.username, password: login.password });
         PullOptions { auth, ..settings(&self.0.config) }
     }
+
+    /// Reads the `VOLUME` paths of an image.
+    async fn volumes(&self, image: &str, login: Option<&RegistryLogin>) -> Result<Vec<String>, String> {
+        let failed = |status: Status| format!("cannot read the config of {image}: {}", status.message());
+        let store = self.0.distribution.images().await.map_err(failed)?;
+        let request = ResolveImageRequest { registry_login: login.map(Into::into), ..Default::default() };
+        Ok(exposed_ports::read(&self.0, store, request, &read(image)?).await.map_err(failed)?.volumes)
+    }
 }
 
 impl LookUp for ImageLookup {
@@ -56,7 +65,14 @@ impl LookUp for ImageLookup {
                 }
                 _ => Source::Registry(&options),
             };
-            timeout(PATIENCE, look(&reference, request, source)).await.map_err(|_| timed_out(&reference))?
+            let with_volumes = async {
+                let mut look = look(&reference, request, source).await?;
+                for found in look.newest.iter_mut().chain(&mut look.present) {
+                    found.volumes = self.volumes(&found.reference, request.login.as_ref()).await?;
+                }
+                Ok(look)
+            };
+            timeout(PATIENCE, with_volumes).await.map_err(|_| timed_out(&reference))?
         })
     }
 
@@ -65,15 +81,7 @@ impl LookUp for ImageLookup {
         image: &'a str,
         login: Option<RegistryLogin>,
     ) -> BoxFuture<'a, Option<Vec<String>>> {
-        Box::pin(async move {
-            let (reference, store) = (read(image).ok()?, self.0.distribution.images().await.ok()?);
-            let request = ResolveImageRequest {
-                registry_login: login.as_ref().map(Into::into),
-                cluster_only: reference.digest().is_none(),
-                ..Default::default()
-            };
-            Some(exposed_ports::read(&self.0, store, request, &reference).await.ok()?.volumes)
-        })
+        Box::pin(async move { self.volumes(image, login.as_ref()).await.ok() })
     }
 
     fn check_access<'a>(&'a self, check: &'a RegistryCheck) -> BoxFuture<'a, Result<(), String>> {
@@ -123,7 +131,7 @@ async fn look(reference: &Reference, request: &Request, source: Source<'_>) -> R
     Ok(Look { newest, present })
 }
 
-/// What there is under a name, unless that is the known image.
+/// Resolves a name, unless it is still the known image. The result lacks its volumes.
 async fn news(
     reference: &Reference,
     known: Option<&str>,
@@ -140,7 +148,11 @@ async fn news(
             Some(found).filter(|found| found.pinned.digest() != known)
         }
     };
-    Ok(found.map(|found| FoundImage { reference: found.pinned.familiar(), platforms: platforms_of(&found) }))
+    Ok(found.map(|found| FoundImage {
+        reference: found.pinned.familiar(),
+        platforms: platforms_of(&found),
+        volumes: Vec::new(),
+    }))
 }
 
 /// Returns the platforms of an image for the scheduler: normalized, and without variants, which nodes do not report.

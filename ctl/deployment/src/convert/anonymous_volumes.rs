@@ -145,7 +145,7 @@ mod tests {
     use super::*;
     use proto::{
         kept_volumes::{Inputs, named},
-        model::anonymous_volumes::source,
+        model::anonymous_volumes::{UNREAD_LABEL, source},
         wire::service_spec::Replicated,
     };
 
@@ -177,6 +177,26 @@ mod tests {
         let spec = named(&scaled, &Inputs { deployed: Some(&deployed), ..Default::default() });
         assert_eq!(mounts_of(&spec), mounts_of(&deployed));
         assert!(notices(&[deployed], &[&spec]).is_empty());
+    }
+
+    #[test]
+    fn a_service_is_marked_until_its_image_has_been_read() {
+        let (read, unreadable) = (inputs(&[]), Inputs { is_unreadable: true, ..inputs(&[]) });
+        let (plain, marked) = (named(&site(&[]), &read), named(&site(&[]), &unreadable));
+        let mut other_image = site(&[]);
+        other_image.task.get_or_insert_default().container.get_or_insert_default().image = "old".to_owned();
+        for (deployed, inputs, expected) in [
+            (None, unreadable, true),
+            (Some(&other_image), unreadable, true),
+            (Some(&marked), unreadable, true),
+            (Some(&marked), Inputs::default(), true),
+            (Some(&marked), read, false),
+            (Some(&plain), unreadable, false),
+        ] {
+            let inputs = Inputs { deployed, ..inputs };
+            assert_eq!(named(&site(&[]), &inputs).labels.contains_key(UNREAD_LABEL), expected, "{inputs:?}");
+        }
+        assert_eq!(named(&marked, &read), plain);
     }
 
     #[test]

@@ -4,7 +4,6 @@ use crate::{
     convert::anonymous_volumes as rules,
     error::DeployError,
     frontend::Notice,
-    parse::choice::ResolveImage,
     resolve::{self, image_of},
 };
 use futures::future::join_all;
@@ -13,6 +12,7 @@ use proto::{
     convert::registry_of,
     image_reference::CLUSTER_REGISTRY,
     kept_volumes::{Inputs, keeps_volumes, kept, named},
+    model::anonymous_volumes::UNREAD_LABEL,
     wire::{ApplyStackRequest, ApplyStackResponse, ListClusterVolumesRequest, RegistryLogin, ServiceSpec},
 };
 use std::collections::BTreeMap;
@@ -22,7 +22,6 @@ pub async fn keep(
     client: &Client,
     request: &mut ApplyStackRequest,
     present: &[ServiceSpec],
-    when: ResolveImage,
     renews: bool,
 ) -> Result<Vec<String>, DeployError> {
     let (mut services, mut logins) = (Vec::new(), BTreeMap::new());
@@ -37,7 +36,7 @@ pub async fn keep(
     }
     let mut reads = Vec::new();
     for (image, login) in &logins {
-        reads.push(declared_volumes(client, image, *login, when));
+        reads.push(declared_volumes(client, image, *login));
     }
     let results = join_all(reads).await;
     let images: BTreeMap<String, Result<Vec<String>, String>> = logins.into_keys().zip(results).collect();
@@ -47,17 +46,25 @@ pub async fn keep(
         let image = image_of(spec);
         let mut inputs = Inputs { deployed, may_add, renews, ..Default::default() };
         // A dry run builds nothing.
-        let is_unbuilt = request.dry_run && registry_of(image) == CLUSTER_REGISTRY;
-        match images.get(image) {
-            Some(Ok(paths)) => inputs.declared = paths.as_slice(),
-            Some(Err(cause)) if may_add && !is_unbuilt  => warnings.push(format!(
+        let is_unbuilt = request.dry_run
+            && registry_of(image) == CLUSTER_REGISTRY
+            && deployed.is_none_or(|it| !it.labels.contains_key(UNREAD_LABEL));
+        let read = images.get(image).filter(|read| may_add && (read.is_ok() || !is_unbuilt));
+        inputs.is_unreadable = read.is_some_and(Result::is_err);
+        if let Some(Ok(paths)) = read {
+            inputs.declared = paths.as_slice();
+        }
+        let draft = named(spec, &inputs);
+        // The service keeps its image. If it is from before 0.5, its volumes have never been read.
+        if let Some(Err(cause)) = read
+            && !draft.labels.contains_key(UNREAD_LABEL)
+        {
+            warnings.push(format!(
                 "service {}: cannot read the VOLUME paths of its image ({cause}): list them under `volumes`, or their data may \
                  be lost with each task",
                 spec.name
-            )),
-            Some(Err(_)) | None => {}
+            ));
         }
-        let draft = named(spec, &inputs);
         let added = added_targets(&draft, deployed);
         if added.is_empty() {
             *spec = draft;
@@ -68,7 +75,7 @@ pub async fn keep(
         }
         let login = request.registry_logins.get(&spec.name);
         let before = match deployed {
-            Some(deployed) => declared_volumes(client, image_of(deployed), login, when).await.ok(),
+            Some(deployed) => declared_volumes(client, image_of(deployed), login).await.ok(),
             None => None,
         };
         let existing = existing.as_deref().unwrap_or_default();
@@ -94,11 +101,8 @@ async fn declared_volumes(
     client: &Client,
     image: &str,
     login: Option<&RegistryLogin>,
-    when: ResolveImage,
 ) -> Result<Vec<String>, String> {
-    // Without a digest, the registry has failed, must not be queried, or may have another image than the nodes.
-    let may_query = image.contains('@') && !matches!(when, ResolveImage::Never);
-    Ok(resolve::config(client, image, login, may_query).await?.volumes)
+    Ok(resolve::config(client, image, login, true).await?.volumes)
 }
 
 async fn volume_names(client: &Client) -> Result<Vec<String>, DeployError> {

@@ -253,10 +253,9 @@ impl<'a> Deployment<'a> {
     }
 
     async fn keep_anonymous_volumes(&mut self) -> Result<(), DeployError> {
-        let (when, renews) = (self.options.resolve_image, self.options.renew_anonymous_volumes);
+        let renews = self.options.renew_anonymous_volumes;
         let warnings =
-            anonymous_volumes::keep(self.client, &mut self.request, &self.pinned.services, when, renews)
-                .await?;
+            anonymous_volumes::keep(self.client, &mut self.request, &self.pinned.services, renews).await?;
         let spec = self.request.spec.get_or_insert_default();
         crate::convert::anonymous_volumes::share(spec, &self.project.loaded.project, &self.pinned.services);
         warnings.into_iter().for_each(|warning| self.output.warn(warning));

@@ -10,9 +10,12 @@ use crate::{
 };
 use proto::{
     convert::split_tag,
+    kept_volumes::{Inputs, keeps_volumes, kept, named},
     model::{
-        ImageUpdate, ImageWatch, Platform, Rollout, RolloutState, Service, ServiceId, ServiceSpec, Timestamp,
+        ImageUpdate, ImageWatch, Mount, MountKind, Platform, Rollout, RolloutState, Service, ServiceId,
+        ServiceSpec, Timestamp, anonymous_volumes::is_same_target,
     },
+    wire,
 };
 
 /// People are told of a registry that can't be asked when that has failed so often: a line may be gone for a moment.
@@ -177,6 +180,7 @@ fn update(
     };
     spec.task.container.image.clone_from(&found.reference);
     spec.task.platforms = platforms(&spec.task.platforms, &found.platforms);
+    spec.task.container.mounts = mounts(state, &service.spec, &found.volumes);
     let mut updated = requests::service::update_keeping_routes(state, service, spec, now)?;
     for change in &mut updated.changes {
         if let Change::PutService(service) = change {
@@ -188,6 +192,30 @@ fn update(
         }
     }
     Ok(updated)
+}
+
+/// Returns a service's mounts, with a kept anonymous volume for each `VOLUME` path that they do not cover.
+fn mounts(state: &State, spec: &ServiceSpec, declared: &[String]) -> Vec<Mount> {
+    let deployed = wire::ServiceSpec::from(spec);
+    let existing = Vec::from_iter(state.volumes().map(|copy| copy.name.clone()));
+    let inputs = Inputs {
+        deployed: Some(&deployed),
+        may_add: keeps_volumes(&deployed),
+        declared,
+        existing: &existing,
+        ..Default::default()
+    };
+    let mut mounts = spec.task.container.mounts.clone();
+    for mut mount in kept(&named(&deployed, &inputs)).filter_map(|it| Mount::try_from(it.clone()).ok()) {
+        if !mounts.iter().any(|it| is_same_target(&it.target, &mount.target)) {
+            // No admin has requested this mount.
+            if let MountKind::Volume { options, .. } = &mut mount.kind {
+                options.folder_only = true;
+            }
+            mounts.push(mount);
+        }
+    }
+    mounts
 }
 
 /// Those of the present platforms that the new image has too, as a person may have chosen them; all of its own if that leaves

@@ -63,6 +63,8 @@ pub struct FoundImage {
     pub reference: String,
     /// What the image is made for; none if it does not say.
     pub platforms: Vec<Platform>,
+    /// Its `VOLUME` paths.
+    pub volumes: Vec<String>,
 }
 
 /// What a look at a registry brought. Of what is still as it was known there is nothing.

@@ -21,7 +21,11 @@ fn answered_beside(
     present: Option<&str>,
 ) -> (String, String) {
     let question = Question::of(&harness.service(web)).unwrap();
-    let found = |reference: &str| FoundImage { reference: reference.into(), platforms: Vec::new() };
+    let found = |reference: &str| FoundImage {
+        reference: reference.into(),
+        platforms: Vec::new(),
+        volumes: Vec::new(),
+    };
     let (since, said) = (harness.state.version(), Said::Found(found(newest)));
     let answer = RegistryResponse { question, services: vec![web], since, said, present: present.map(found) };
     decide(&harness.state, web, &answer, harness.now).iter().for_each(|change| harness.apply(change));

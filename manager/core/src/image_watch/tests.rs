@@ -29,13 +29,20 @@ impl IdSource for Seeded {
 struct Registry {
     /// What every tag stands for; `None` while it can't be reached.
     digest: Option<String>,
+    /// The `VOLUME` paths of that image.
+    volumes: Vec<String>,
     rounds: Rounds,
     random: Seeded,
 }
 
 impl Registry {
     fn with(digest: &str) -> Self {
-        Self { digest: Some(digest.to_owned()), rounds: Rounds::default(), random: Seeded(7) }
+        Self {
+            digest: Some(digest.to_owned()),
+            volumes: Vec::new(),
+            rounds: Rounds::default(),
+            random: Seeded(7),
+        }
     }
 
     fn push(&mut self, digest: &str) {
@@ -44,8 +51,11 @@ impl Registry {
 
     fn say(&self, request: &Request) -> Result<Look, String> {
         let digest = self.digest.as_ref().ok_or("no answer")?;
-        let found =
-            FoundImage { reference: format!("{}@{digest}", request.question.image), platforms: Vec::new() };
+        let found = FoundImage {
+            reference: format!("{}@{digest}", request.question.image),
+            platforms: Vec::new(),
+            volumes: self.volumes.clone(),
+        };
         let newest = (request.known.as_ref() != Some(digest)).then_some(found);
         Ok(Look { newest, present: None })
     }
@@ -270,7 +280,7 @@ fn what_was_asked_before_a_person_named_an_image_does_not_count() {
 #[test]
 fn two_leaders_that_hear_the_same_update_once() {
     let (mut harness, web, _) = followed();
-    let found = FoundImage { reference: "app:1@b".into(), platforms: Vec::new() };
+    let found = FoundImage { reference: "app:1@b".into(), platforms: Vec::new(), volumes: Vec::new() };
     let question = Question::of(&harness.service(web)).unwrap();
     let since = harness.state.version();
     let answer =
@@ -453,12 +463,26 @@ proptest! {
 }
 
 #[test]
+fn a_volume_that_a_new_image_declares_is_kept_from_then_on() {
+    let (mut harness, web, mut registry) = followed();
+    for (digest, volumes) in [("b", vec!["/data", "/tmp"]), ("c", vec!["/data/"]), ("d", vec![])] {
+        registry.volumes = volumes.into_iter().map(String::from).collect();
+        registry.push(digest);
+        registry.pass_round(&mut harness);
+        let container = &harness.service(web).spec.task.container;
+        let sources = Vec::from_iter(container.mounts.iter().map(|it| it.kept_anonymous()));
+        assert_eq!(container.image, format!("app:1@{digest}"));
+        assert_eq!(sources, [Some("web.{{.Task.Slot}}_data-49f653fe")]);
+    }
+}
+
+#[test]
 fn platforms_that_were_chosen_are_kept_as_far_as_the_new_image_has_them() {
     let mut harness = TestHarness::new();
     let web = harness.create(service("web").image("app:1@a").platform("linux/amd64").follow(60));
     let update = |state: &State, platforms: &[&str]| {
         let platforms = platforms.iter().map(|text| text.parse().unwrap()).collect();
-        let found = FoundImage { reference: "app:1@b".into(), platforms };
+        let found = FoundImage { reference: "app:1@b".into(), platforms, volumes: Vec::new() };
         let question = Question::of(state.service(web).unwrap()).unwrap();
         let (since, said) = (state.version(), Said::Found(found));
         let answer = RegistryResponse { question, services: vec![web], since, said, present: None };

@@ -9,7 +9,7 @@ use proto::{
 
 impl ControlService {
     /// Returns a requested spec with names for its anonymous volumes. Unless `may_add`, it only keeps those of `present`, which
-    /// replaces no task. An image that cannot be read adds none.
+    /// replaces no task. An image that cannot be read adds none, and marks the service.
     pub(super) async fn with_kept_volumes(
         &self,
         spec: &wire::ServiceSpec,
@@ -22,14 +22,17 @@ impl ControlService {
         };
         let may_add = may_add && keeps_volumes(spec);
         let declared = match may_add {
-            true => {
-                self.registries.declared_volumes(&container.image, login.clone()).await.unwrap_or_default()
-            }
-            false => Vec::new(),
+            true => self.registries.declared_volumes(&container.image, login.clone()).await,
+            false => Some(Vec::new()),
         };
         let deployed = present.map(wire::ServiceSpec::from);
-        let inputs =
-            Inputs { deployed: deployed.as_ref(), may_add, declared: &declared, ..Default::default() };
+        let inputs = Inputs {
+            deployed: deployed.as_ref(),
+            may_add,
+            declared: declared.as_deref().unwrap_or_default(),
+            is_unreadable: declared.is_none(),
+            ..Default::default()
+        };
         let draft = named(spec, &inputs);
         if kept(&draft).all(|new| deployed.iter().flat_map(kept).any(|old| old.source == new.source)) {
             return draft;

@@ -9,7 +9,7 @@ use crate::{
 use manager_core::{
     authz::{RequestedImage, note_volumes, set_scope},
     cron,
-    queries::{failover::is_lost_replica, find},
+    queries::{credentials, failover::is_lost_replica, find},
     requests::{
         data, job, registry_login, safe_rollback,
         service::{self, Control},
@@ -24,6 +24,7 @@ use proto::{
     convert::{present_service, revision},
     model::{
         DesiredState, Name, Problems, RegistryLogin, Service, ServiceId, ServiceMode, ServiceSpec, TaskState,
+        anonymous_volumes::UNREAD_LABEL,
     },
     wire::{
         self, ControlRolloutRequest, CreateServiceRequest, GetServiceRequest, LeaveDataRequest,
@@ -147,14 +148,19 @@ impl ControlService {
         login: Option<RegistryLogin>,
     ) -> Result<(), Status> {
         let state = self.recent_state().await?;
-        let Ok(present) = find::service(&state, name).map(|service| &*service.spec) else { return Ok(()) };
-        if has_data(present) {
+        let Ok(service) = find::service(&state, name) else { return Ok(()) };
+        let present = &*service.spec;
+        let is_unread = present.labels.contains_key(UNREAD_LABEL);
+        if has_data(present) || is_unread {
             *spec = self.with_kept_volumes(spec, Some(present), None, false).await;
         }
         let Ok(mut new) = checked(&state, Some(spec.clone()), Some(present)) else { return Ok(()) };
         note_volumes(&mut new, Some(present), self.person());
-        if new.needs_new_tasks(present) {
+        // Scaling does not wait for a registry.
+        if new.needs_new_tasks(present) || (is_unread && new.mode == present.mode) {
             self.check_new_volumes(&state, &[&new], &[]).await?;
+            let stored = credentials::login_of(&state, Some(service), &new.task.container.image);
+            let login = login.or_else(|| stored.cloned());
             *spec = self.with_kept_volumes(spec, Some(present), login, true).await;
         }
         Ok(())

@@ -27,6 +27,26 @@ fn a_service_runs_an_image_that_only_the_registry_has() -> Result<()> {
 }
 
 #[test]
+fn the_volumes_of_an_unpinned_or_followed_tag_are_read_from_its_registry() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    let registry = Registry::start(&cluster)?;
+    let archive = cluster.dir().join("store.tar");
+    images::busybox(&archive, "store:1", json!({"Volumes": {"/data": {}}}))?;
+    let store = registry.push(&cluster, &archive, "store:1")?;
+    cluster.shoal(&["service", "create", "--no-resolve-image", "--replicas=0", "--name", "db", &store])?;
+    let service = cluster.shoal(&["service", "inspect", "db"])?;
+    ensure!(service.contains("db.{{.Task.Slot}}_data"), "{service}");
+
+    cluster.shoal(&["service", "update", "--follow-image=1s", "db"])?;
+    images::busybox(&archive, "store:1", json!({"Volumes": {"/added": {}}}))?;
+    registry.push(&cluster, &archive, "store:1")?;
+    cluster.wait_until("the volume of the followed image is kept", SOON, || {
+        Ok(cluster.shoal(&["service", "inspect", "db"])?.contains("db.{{.Task.Slot}}_added"))
+    })?;
+    cluster.finish()
+}
+
+#[test]
 fn a_mirror_is_asked_first_and_the_registry_itself_once_that_is_gone() -> Result<()> {
     let cluster = TestCluster::start_with(1, 0, &["--registry-mirror", &format!("{ADDR}=http://{MIRROR}")])?;
     let (registry, mirror) = (Registry::start(&cluster)?, Registry::mirror(&cluster)?);

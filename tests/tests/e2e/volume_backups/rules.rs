@@ -2,7 +2,7 @@
 
 use super::{app::App, data_dir, nodes_of};
 use crate::routes::{await_output, rejected, shoal, write};
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::fs;
 use tests::{
@@ -78,6 +78,35 @@ fn anonymous_volumes_are_kept_by_every_slot_and_shared_with_steps_and_volumes_fr
     for slot in ["web.1", "web.2"] {
         ensure!(sh(&cluster, slot, "cat /data/name")? == slot);
     }
+    cluster.finish()
+}
+
+#[test]
+fn a_task_does_not_start_with_a_volume_that_the_managers_could_not_read() -> Result<()> {
+    let cluster = TestCluster::start(1, 1)?;
+    let [store, cache] = ["store", "cache"].map(|name| cluster.dir().join(format!("{name}.tar")));
+    images::busybox(&store, "store:1", json!({"Volumes": {"/data": {}, "/tmp": {}}}))?;
+    images::busybox(&cache, "cache:1", json!({"Volumes": {"/tmp": {}}}))?;
+    for archive in [&store, &cache] {
+        cluster.load_on(&["w1"], archive)?;
+    }
+    let quick = "stop_signal: SIGKILL, command: [/bin/sleep, '1000000'], \
+                 deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.role==worker]}}";
+    deploy(&cluster, "plain", &format!("services: {{app: {{image: 'cache:1', {quick}}}}}"))?;
+    let db = |options: &str| format!("services: {{db: {{image: 'store:1', {quick}, {options}}}}}");
+    let error = deploy(&cluster, "shop", &db("")).err().context("the deployment succeeded")?;
+    ensure!(format!("{error:#}").contains("VOLUME /data would be lost"), "{error:#}");
+    deploy(&cluster, "shop", &db("volumes: [/data]"))?;
+
+    let options = "--constraint node.role==worker --update-monitor 100ms --stop-signal KILL";
+    shoal(&cluster, &format!("service create -d --name db {options} store:1 /bin/sleep 1000000"))?;
+    await_output(&cluster, "service ps --no-trunc db", &["VOLUME /data would be lost"])?;
+    // Any update reads the image again.
+    cluster.load_on(&["m1"], &store)?;
+    shoal(&cluster, "service update -q --label-add retry=1 db")?;
+    sh(&cluster, "db", "echo kept >/data/row")?;
+    shoal(&cluster, "service update -q --force db")?;
+    ensure!(sh(&cluster, "db", "cat /data/row")? == "kept");
     cluster.finish()
 }
 
