@@ -75,6 +75,7 @@ fn the_beginning_of_several_ids_is_refused_with_the_candidates() -> Result<()> {
 #[test]
 fn a_name_is_given_once_and_an_update_of_an_old_version_is_refused() -> Result<()> {
     let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
     let create = ["service", "create", "-d", "--replicas", "0", "--name", "app", "test:1"];
     cluster.shoal(&create)?;
     let before = made(&cluster)?;
